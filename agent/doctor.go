@@ -11,6 +11,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/writers"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/access"
 )
 
 // machineChecks returns the checks that run on every node, in a cluster or not.
@@ -77,6 +78,10 @@ func (a *Agent) doctor(ctx context.Context, full bool) *shoalv1.DoctorResponse {
 		return doctor.Run(ctx, n, append(list, a.checkOutside)...)
 	}
 	n.Self, n.Assignment, n.View = m.self.Get(), m.assigned.Get, m.data.View
-	n.Cluster = sync.OnceValue(func() *doctor.Cluster { return doctor.AskLeader(ctx, m.client, n.Self.NodeID, full) })
+	leader := m.client
+	if user := access.Attributed(ctx); user.User != "" { // the findings quote only what the user may see
+		leader = a.cfg.gate.As(user).Control
+	}
+	n.Cluster = sync.OnceValue(func() *doctor.Cluster { return doctor.AskLeader(ctx, leader, n.Self.NodeID, full) })
 	return doctor.Run(ctx, n, append(list, m.checks()...)...)
 }

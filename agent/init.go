@@ -81,8 +81,8 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 	if err := checkPorts(ident); err != nil {
 		return nil, err
 	}
-	if err := a.clear(ctx); errors.Is(err, errHolds) && !r.GetAutolock() && !r.GetEncrypt() {
-		resp, err := a.openSolo(ctx, ident)
+	if err := a.clear(ctx); errors.Is(err, errHolds) && !r.GetEncrypt() {
+		resp, err := a.openSolo(ctx, ident, r.GetAutolock())
 		return connect.NewResponse(resp), err
 	} else if err != nil {
 		return nil, err

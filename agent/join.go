@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/agent/internal/solo"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
@@ -51,6 +54,9 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	default:
 		return nil, apierr.Invalid("role %q: use manager or worker", r.Role)
 	}
+	if !slices.Contains([]string{"", spec.AvailabilityActive, spec.AvailabilityPause, spec.AvailabilityDrain}, r.Availability) {
+		return nil, apierr.Invalid("availability %q: use active, pause or drain", r.Availability)
+	}
 	remote := r.Remote
 	if remote == "" {
 		return nil, apierr.Invalid("no manager address given: add one, like 'shoal join 192.0.2.1'")
@@ -77,7 +83,10 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	if err := checkPorts(ident); err != nil {
 		return nil, err
 	}
-	if err := a.clear(ctx); err != nil {
+	var alone *member // of a node with containers of its own, which runs until the managers have taken these
+	if err := a.clear(ctx); errors.Is(err, errHolds) {
+		alone = a.current()
+	} else if err != nil {
 		return nil, err
 	}
 	creds, err := peer.NewCredentials()
@@ -101,7 +110,9 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	err = func() error {
 		jctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		defer cancel()
-		resp, err := client.JoinNode(jctx, connect.NewRequest(&shoalv1.JoinNodeRequest{Node: api.Node(m.node()), Token: token.Secret, Csr: csr}))
+		node := m.node()
+		node.Availability = cmp.Or(r.Availability, node.Availability)
+		resp, err := client.JoinNode(jctx, connect.NewRequest(&shoalv1.JoinNodeRequest{Node: api.Node(node), Token: token.Secret, Csr: csr}))
 		if err != nil {
 			var wrong *peer.WrongClusterError
 			var handshake *peer.HandshakeError
@@ -128,13 +139,26 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 			return fmt.Errorf("the manager's answer has a certificate for node %s of cluster %s", info.ID, info.Cluster)
 		}
 		ident.Role, ident.CA = info.Role, token.Digest
-		m.assigned.Preset(&assignment.Assignment{Trust: assignment.ToTrust(resp.Msg.Trust)})
+		known := &assignment.Assignment{Trust: assignment.ToTrust(resp.Msg.Trust)}
+		m.assigned.Preset(known)
 		ident.Number = int(resp.Msg.Node.GetNumber())
 		if ident.Number == 0 {
 			return fmt.Errorf("the manager's answer has no node number")
 		}
 		if err := listen.CheckUDP("VXLAN", netip.AddrPortFrom(ident.DataPath(), uint16(ident.Cluster.DataPathPort)), listen.DataPathPortFlag); err != nil {
 			return err
+		}
+		if alone != nil {
+			with := *known
+			if with.Tasks, err = solo.Bring(jctx, alone.client, controlClients(m.peer.Managers(), managers), ident.NodeID); err != nil {
+				return apierr.Precondition("%w", err)
+			}
+			m.assigned.Preset(&with)
+			a.setMember(nil)
+			alone.stop()
+			if alone, err = nil, a.removeClusterFiles(); err != nil {
+				return err
+			}
 		}
 		ident.Managers = []string{remote}
 		for _, n := range managers {
@@ -176,13 +200,17 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		return err
 	}()
 	if err != nil {
-		a.setMember(nil)
+		a.setMember(alone)
 		if managers != nil {
 			if rerr := m.unjoin(context.WithoutCancel(ctx), managers); rerr != nil {
 				err = fmt.Errorf("%w (and the managers still list this node: run 'shoal node rm --force %s' on one of them: %w)", err, m.self.Get().Name, rerr)
 			}
 		}
-		a.abandon(m)
+		if alone != nil {
+			m.stop()
+		} else {
+			a.abandon(m)
+		}
 		return nil, err
 	}
 	a.setMember(m)
@@ -248,6 +276,13 @@ func controlAddrOf(n *shoalv1.NodeInfo) string {
 	return net.JoinHostPort(n.Addr, strconv.Itoa(int(n.ControlPort)))
 }
 
+func controlClients(client connect.HTTPClient, managers []*shoalv1.NodeInfo) (out []shoalv1connect.ControlClient) {
+	for _, n := range managers {
+		out = append(out, shoalv1connect.NewControlClient(client, "http://"+controlAddrOf(n)))
+	}
+	return out
+}
+
 // unjoinTimeout bounds unjoin.
 const unjoinTimeout = 5 * time.Second
 
@@ -259,8 +294,7 @@ func (m *member) unjoin(ctx context.Context, managers []*shoalv1.NodeInfo) error
 	client := m.peer.Managers()
 	defer client.CloseIdleConnections()
 	var errs []error
-	for _, n := range managers { // one of them leads
-		c := shoalv1connect.NewControlClient(client, "http://"+controlAddrOf(n))
+	for _, c := range controlClients(client, managers) { // one of them leads
 		_, err := c.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.self.Get().NodeID}))
 		if err == nil {
 			return nil

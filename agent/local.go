@@ -7,15 +7,18 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/fastpath"
+	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/machine"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/runtime/cgroup"
+	"github.com/shoalnet/shoal/spec"
 )
 
 type localAPI struct{ *Agent }
@@ -31,6 +34,7 @@ func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequ
 		resp.Leader, resp.VolumePlugins = m.manager.Leader(), m.plugins.Names()
 		level, waiting := m.assigned.Get().Levels()
 		resp.ClusterLevel, resp.Waiting = int32(level), waiting
+		resp.Managers = managersOf(m.assigned.Get())
 		resp.Encryption, _ = m.encryption.Text()
 		resp.Locked = errors.As(m.manager.Fault(), &control.LockedError{})
 		for _, f := range m.diskFaults() {
@@ -47,14 +51,29 @@ func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequ
 	}
 	if id := a.identity(); id.Solo {
 		resp.Solo, resp.Cluster, resp.Leader, resp.Ca, resp.Roots = true, "", "", "", nil
+		resp.Managers = nil
 		resp.CertificateFromMs, resp.CertificateEndMs, resp.CertificateRole = 0, 0, ""
 		resp.Node = &shoalv1.NodeInfo{Id: id.NodeID, Name: id.Name, DataPath: a.cfg.VIP.Name()}
 	}
 	return connect.NewResponse(resp), nil
 }
 
+// managersOf returns where the managers of an assignment listen.
+func managersOf(a *assignment.Assignment) (out []*shoalv1.NodeInfo) {
+	if !a.Known() {
+		return nil
+	}
+	for i := range a.Nodes {
+		if n := &a.Nodes[i]; n.Role == spec.RoleManager {
+			out = append(out, &shoalv1.NodeInfo{Id: n.ID, Name: n.Name, Addr: n.Addr.String(), ControlPort: int32(n.ControlPort)})
+		}
+	}
+	return out
+}
+
 // Doctor looks for what is wrong here.
-func (a *localAPI) Doctor(ctx context.Context, _ *connect.Request[shoalv1.DoctorRequest]) (*connect.Response[shoalv1.DoctorResponse], error) {
+func (a *localAPI) Doctor(ctx context.Context, req *connect.Request[shoalv1.DoctorRequest]) (*connect.Response[shoalv1.DoctorResponse], error) {
+	ctx = access.Attribute(ctx, access.Of(req.Header()))
 	return connect.NewResponse(a.doctor(ctx, true)), nil
 }
 

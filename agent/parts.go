@@ -78,7 +78,8 @@ func (m *member) buildControl(addr netip.AddrPort) {
 		Self: m.self.Get, Assignment: m.assigned.Get, Peer: m.peer, Silence: m.reports.Silence,
 	})
 	m.manager = manager.New(m.ctx, manager.Config{
-		DataDir: m.cfg.DataDir, Self: m.self.Get, Managers: m.client, Serve: m.fwd.SetManager,
+		Resealed: func() error { return certs.RemoveUnused(m.cfg.DataDir, m.cfg.VolatileDir) },
+		DataDir:  m.cfg.DataDir, Self: m.self.Get, Managers: m.client, Serve: m.fwd.SetManager,
 		Changed: m.reports.Wake, Log: m.log,
 		NodeName: func(id string) string { return m.assigned.Get().NodeName(id) },
 		Base: func() control.ManagerConfig {

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/solo"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/sleep"
 )
@@ -36,7 +37,7 @@ func (a *Agent) clear(ctx context.Context) error {
 		return err
 	}
 	if held != "" {
-		return apierr.Precondition("%w (%s), which only a new cluster without --autolock and --encrypt can take over: "+
+		return apierr.Precondition("%w (%s), which a new cluster with --encrypt can't take over: "+
 			"remove them with the docker command, or all of them with 'shoal leave --force'", errHolds, held)
 	}
 	return a.end(ctx, m)
@@ -44,7 +45,7 @@ func (a *Agent) clear(ctx context.Context) error {
 
 // openSolo turns the hidden cluster of a node on its own into one that others can join. Its containers go on
 // running. next has the addresses and settings of init. a.mu is held.
-func (a *Agent) openSolo(ctx context.Context, next *identity.Identity) (*shoalv1.InitResponse, error) {
+func (a *Agent) openSolo(ctx context.Context, next *identity.Identity, autolock bool) (*shoalv1.InitResponse, error) {
 	m := a.current()
 	was, mgr := m.self.Get(), m.manager.Current()
 	next.NodeID, next.Name, next.Number, next.CA = was.NodeID, was.Name, was.Number, was.CA
@@ -57,6 +58,12 @@ func (a *Agent) openSolo(ctx context.Context, next *identity.Identity) (*shoalv1
 	open.Node.ControlPort, open.Node.GossipPort = next.ControlPort, next.GossipPort
 	if _, err := mgr.Propose(ctx, state.Command{OpenCluster: open}); err != nil {
 		return nil, err
+	}
+	if autolock {
+		lock := &state.RotateUnlock{Key: control.NewUnlockKey(), Was: mgr.Trust().UnlockGeneration, Switch: true}
+		if _, err := mgr.Propose(ctx, state.Command{RotateUnlock: lock}); err != nil {
+			return nil, err
+		}
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leadWait)
 	defer cancel()
@@ -73,7 +80,7 @@ func (a *Agent) openSolo(ctx context.Context, next *identity.Identity) (*shoalv1
 		return nil, err
 	}
 	for {
-		if mgr := m.manager.Current(); mgr != nil && mgr.IsLeader() {
+		if mgr := m.manager.Current(); mgr != nil && mgr.IsLeader() && mgr.Autolock().Sealed() == autolock {
 			return initResponse(m.self.Get().Cluster.ID, m.node(), mgr.Trust()), nil
 		}
 		if !sleep.For(ctx, 10*time.Millisecond) {

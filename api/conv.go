@@ -62,7 +62,7 @@ func Prefixes(field string, in []string) ([]netip.Prefix, error) {
 func Network(n spec.Network) *shoalv1.Network {
 	return &shoalv1.Network{Id: n.ID, Name: n.Name, Driver: n.Driver, Labels: n.Labels, Subnets: texts(n.Subnets), Gateways: texts(n.Gateways),
 		IpRanges: texts(n.IPRanges), Vni: n.VNI, Mtu: int32(n.MTU), Internal: n.Internal, Options: n.Options, Version: n.Version, CreatedMs: n.Created, Node: n.Node, Policy: n.Policy, Encrypted: n.Encrypted, Unattachable: n.Unattachable,
-		Reserved: reserved(n.Reserved)}
+		Reserved: reserved(n.Reserved), IpamOptions: n.IPAMOptions}
 }
 
 func reserved(in map[string]netip.Addr) (out map[string]string) {
@@ -94,6 +94,7 @@ func ToReserved(in map[string]string) (out map[string]netip.Addr, _ error) {
 func ToNetwork(n *shoalv1.Network) (spec.Network, error) {
 	out := spec.Network{ID: n.GetId(), Name: n.GetName(), Driver: n.GetDriver(), Labels: n.GetLabels(), VNI: n.GetVni(), MTU: int(n.GetMtu()),
 		Internal: n.GetInternal(), Options: n.GetOptions(), Version: n.GetVersion(), Created: n.GetCreatedMs(), Node: n.GetNode(), Policy: n.GetPolicy(), Encrypted: n.GetEncrypted(), Unattachable: n.GetUnattachable()}
+	out.IPAMOptions = n.GetIpamOptions()
 	var err error
 	if out.Subnets, err = Prefixes("subnet", n.GetSubnets()); err != nil {
 		return out, err
@@ -331,7 +332,7 @@ func ToUpdateStatus(u *shoalv1.UpdateStatus) *spec.UpdateStatus {
 // Service is s on the wire; running is the leader's count.
 func Service(s spec.Service, running int) *shoalv1.Service {
 	out := &shoalv1.Service{Id: s.ID, Spec: ServiceSpec(s.Spec), Version: s.Version, CreatedMs: s.Created, Running: int32(running),
-		Ports: Ports(s.Ports), Ingress: s.Ingress, MoreIngress: s.MoreIngress, UpdatedMs: s.Updated}
+		Ports: Ports(s.Ports), Ingress: s.Ingress, MoreIngress: s.MoreIngress, UpdatedMs: s.Updated, Names: nameScope(s.Names)}
 	for _, v := range s.VIPs {
 		out.Vips = append(out.Vips, &shoalv1.VIPs{Network: v.Network, Addrs: texts(v.Addrs)})
 	}
@@ -350,7 +351,7 @@ func Service(s spec.Service, running int) *shoalv1.Service {
 func ToService(s *shoalv1.Service) (spec.Service, error) {
 	out := spec.Service{ID: s.GetId(), Version: s.GetVersion(), Created: s.GetCreatedMs(), Ingress: s.GetIngress(),
 		MoreIngress: s.GetMoreIngress()}
-	out.Updated = s.GetUpdatedMs()
+	out.Updated, out.Names = s.GetUpdatedMs(), toNameScope(s.GetNames())
 	var err error
 	if out.Ports, err = ToPorts(s.GetPorts()); err != nil {
 		return out, err

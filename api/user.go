@@ -9,17 +9,19 @@ import (
 func User(u spec.User) *shoalv1.User {
 	out := &shoalv1.User{
 		Id: u.ID, Name: u.Name, Role: u.Role, Stacks: u.Stacks, Grants: u.Grants,
-		InvitationEndMs: u.InvitationEnd, Version: u.Version, CreatedMs: u.Created,
+		InvitationEndMs: u.InvitationEnd, Version: u.Version, CreatedMs: u.Created, Quota: u.Quota,
 	}
 	for _, k := range u.Keys {
-		out.Keys = append(out.Keys, &shoalv1.UserKey{Id: k.ID, Device: k.Device, CreatedMs: k.Created, EndMs: k.End})
+		out.Keys = append(out.Keys, &shoalv1.UserKey{
+			Id: k.ID, Device: k.Device, CreatedMs: k.Created, EndMs: k.End, Credential: k.Credential,
+		})
 	}
 	return out
 }
 
 // ToUser returns the name and the rights of a user.
 func ToUser(u *shoalv1.User) spec.User {
-	return spec.User{Name: u.GetName(), Role: u.GetRole(), Stacks: u.GetStacks(), Grants: u.GetGrants()}
+	return spec.User{Name: u.GetName(), Role: u.GetRole(), Stacks: u.GetStacks(), Grants: u.GetGrants(), Quota: u.GetQuota()}
 }
 
 // AuditEntry is e on the wire.

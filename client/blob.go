@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"connectrpc.com/connect"
 
@@ -44,20 +45,48 @@ func (c *Client) ReplaceBlob(ctx context.Context, b *shoalv1.Blob) (*shoalv1.Blo
 }
 
 // UseVersion updates all services that use another version of a secret or config, and resumes
-// the paused updates of those that use this one. It returns all services that use it.
+// the paused updates of those that use this one. It returns all services that use it. Both
+// leave out the services that aren't the caller's.
 func (c *Client) UseVersion(ctx context.Context, b *shoalv1.Blob) ([]*shoalv1.Service, error) {
+	users, _, err := c.UseVersionInOwn(ctx, b)
+	return users, err
+}
+
+// Owns returns a function that reports whether an object with some labels is the caller's to change.
+func (c *Client) Owns(ctx context.Context) func(labels map[string]string) bool {
+	user := sync.OnceValue(func() spec.User {
+		resp, err := c.Control.ShowLogin(ctx, connect.NewRequest(&shoalv1.ShowLoginRequest{}))
+		if err != nil { // the leader is older than users, or refuses the change, too
+			return spec.User{}
+		}
+		return api.ToUser(resp.Msg.User)
+	})
+	return func(labels map[string]string) bool {
+		return user().Role != spec.RoleDeploy || user().Deploys(spec.StackOf(labels))
+	}
+}
+
+// UseVersionInOwn is [Client.UseVersion], and also returns the services of other stacks that keep an older version.
+func (c *Client) UseVersionInOwn(ctx context.Context, b *shoalv1.Blob) (users, others []*shoalv1.Service, _ error) {
 	all, err := c.Services(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var users []*shoalv1.Service
+	owns := c.Owns(ctx)
 	var errs []error
 	for _, s := range all {
 		edit := EditService(s)
 		if len(edit.refsTo(b)) == 0 {
 			continue
 		}
-		if edit.UseVersions([]*shoalv1.Blob{b}) || api.ToUpdateStatus(s.UpdateStatus).Paused() {
+		older := edit.UseVersions([]*shoalv1.Blob{b})
+		if !owns(s.GetSpec().GetLabels()) {
+			if older {
+				others = append(others, s)
+			}
+			continue
+		}
+		if older || api.ToUpdateStatus(s.UpdateStatus).Paused() {
 			if s, err = c.UpdateService(ctx, edit.Request()); err != nil {
 				errs = append(errs, fmt.Errorf("service %s keeps its version of %s %s: %s: repeat the command",
 					edit.Spec.Name, b.Kind, b.Name, Message(err)))
@@ -66,7 +95,7 @@ func (c *Client) UseVersion(ctx context.Context, b *shoalv1.Blob) ([]*shoalv1.Se
 		}
 		users = append(users, s)
 	}
-	return users, errors.Join(errs...)
+	return users, others, errors.Join(errs...)
 }
 
 // UseVersions makes the service use these versions of its secrets and configs, and reports

@@ -32,6 +32,7 @@ type act struct {
 	entry    spec.AuditEntry
 	proposed bool // the entry went into the log with a command
 	once     *once.Call
+	private  []state.Private // names that the call's command makes private
 }
 
 type actKey struct{}
@@ -85,6 +86,9 @@ func login(st *state.State, a access.Actor) (spec.User, error) {
 	case !ok || a.User != "" && u.ID != a.User:
 		return spec.User{}, connect.NewError(connect.CodeUnauthenticated, errors.New(
 			"the cluster doesn't know this key: its user, or the key, was removed: ask an admin for an invitation"))
+	case time.Now().UnixMilli() > key.End && key.Credential:
+		return spec.User{}, connect.NewError(connect.CodeUnauthenticated, fmt.Errorf("this credential of user %s has "+
+			"expired: an admin makes another with 'shoal user update --credential %[1]s'", u.Name))
 	case time.Now().UnixMilli() > key.End:
 		return spec.User{}, connect.NewError(connect.CodeUnauthenticated, fmt.Errorf("the certificate of user %s has "+
 			"expired: an admin makes another invitation with 'shoal user update --invite %[1]s'", u.Name))
@@ -99,7 +103,10 @@ func (m *Manager) Login(a access.Actor) (u spec.User, err error) {
 }
 
 // checker checks the calls of the service Control.
-type checker struct{ s *service }
+type checker struct {
+	s     *service
+	turns *rights.Turns
+}
 
 // needsCheck reports whether a call is a user's, or needs an entry in the audit log.
 func needsCheck(procedure string, h http.Header) bool {
@@ -115,6 +122,13 @@ func (c checker) run(
 	if err := c.s.m.verify(); err != nil {
 		return err
 	}
+	if u, _ := c.s.m.Login(a.actor); len(u.Quota) > 0 && audited {
+		done, err := c.turns.Take(ctx, u.ID)
+		if err != nil {
+			return err
+		}
+		defer done()
+	}
 	var err error
 	c.s.m.fsm.read(func(st *state.State) {
 		describe(st, &a.entry, request)
@@ -122,7 +136,9 @@ func (c checker) run(
 		a.once = once.Begin(st, a.actor, procedure, h, request)
 		a.proposed = a.once.Repeats()
 		if a.user, err = admit(st, a, procedure); err == nil && restricted(a.user, procedure) && !a.once.Repeats() {
-			err = asRPCError(rights.Of(st, a.user).Check(request))
+			scope := rights.Of(st, a.user)
+			err = asRPCError(scope.Check(request))
+			a.private, a.entry.Stack = scope.Private(), cmp.Or(a.entry.Stack, stackOfNew(request)) // Check adds labels
 		}
 	})
 	if err == nil {
@@ -204,6 +220,9 @@ func (s *service) Authorize(
 		n, _ := st.NodeByID(r.Node)
 		a.entry.Node = n.Name
 		describe(st, &a.entry, request)
+		if logs, ok := request.(*shoalv1.LogsRequest); ok {
+			asOneRefusal(st, &a.entry, logs.Task)
+		}
 		if a.user, err = admit(st, a, r.Procedure); err != nil {
 			return
 		}

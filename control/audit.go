@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/peer"
@@ -82,6 +83,9 @@ func (s *service) RecordAudit(
 		for _, in := range req.Msg.Entries {
 			e := api.ToAuditEntry(in)
 			e.Node, e.At = n.Name, min(e.At, time.Now().UnixMilli())
+			if kind, _, _ := strings.Cut(e.Action, " "); e.Stack == "" {
+				e.Stack = stackOfStored(st, kind, e.Object)
+			}
 			r := state.AuditRecord{Entry: e.Clipped(), Account: accountOf(e.Clipped())}
 			old, there := st.AuditEntry(r.Entry.ID)
 			switch {
@@ -131,6 +135,10 @@ func (s *service) ListAudit(
 func describe(st *state.State, e *spec.AuditEntry, request any) {
 	name, stack := "", stackOfNew(request)
 	kind, _, _ := strings.Cut(e.Action, " ")
+	if tag, ok := request.(*shoalv1.ImageTagRequest); ok {
+		stack = stackOfStored(st, kind, tag.Name)
+	}
+	stack = cmp.Or(stack, stackOfStored(st, kind, e.Object))
 	if access.TaskOf(request) != "" {
 		kind = "task"
 	} else if strings.HasSuffix(e.Action, "connect") {
@@ -168,6 +176,31 @@ func describe(st *state.State, e *spec.AuditEntry, request any) {
 	e.Object, e.Stack = cmp.Or(name, e.Object), stack
 }
 
+// stackOfStored returns the stack of a volume, or of the first of some images that has one. It returns "" for other kinds.
+func stackOfStored(st *state.State, kind, names string) (stack string) {
+	for name := range strings.FieldsSeq(names) {
+		switch {
+		case stack == "" && kind == "volume":
+			stack = rights.StackOfVolume(st, name)
+		case stack == "" && kind == "image":
+			stack = rights.StackOfImage(st, name)
+		}
+	}
+	return stack
+}
+
+// logsTogether is the time in which the refused logs of one service's tasks share an entry.
+const logsTogether = 10 * time.Second
+
+// asOneRefusal makes the entry for a task's logs one for its service's, because a command asks for each task.
+func asOneRefusal(st *state.State, e *spec.AuditEntry, task string) {
+	t, _ := st.TaskByID(task)
+	if v, ok := st.ServiceByID(t.Service); ok {
+		e.Object, e.Node = v.Spec.Name, ""
+		e.ID = access.DeriveID(e.User, e.Source, e.Action, v.ID, e.At/logsTogether.Milliseconds())
+	}
+}
+
 // stackOfNew returns the stack of the object that a request creates, or "".
 func stackOfNew(request any) string {
 	switch r := request.(type) {
@@ -177,6 +210,8 @@ func stackOfNew(request any) string {
 		return spec.StackOf(r.Labels)
 	case *shoalv1.CreateBlobRequest:
 		return spec.StackOf(r.GetBlob().GetLabels())
+	case *shoalv1.VolumeCreateRequest:
+		return spec.StackOf(r.Labels)
 	}
 	return ""
 }

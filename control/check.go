@@ -26,45 +26,96 @@ func (s *service) CheckChanges(ctx context.Context, req *connect.Request[shoalv1
 		return nil, rpcError(err)
 	}
 	resp := &shoalv1.CheckChangesResponse{}
+	quota := newQuotaCheck(st, userOf(ctx))
 	for _, ch := range req.Msg.Changes {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		result := &shoalv1.CheckChangesResponse_Result{}
+		var private []state.Private
 		var refusal *connect.Error
-		if err = s.mayChange(ctx, st, ch); err == nil {
-			result.ReplacesTasks, err = s.try(st, ch)
+		if private, result.Warnings, err = s.mayChange(ctx, st, ch); err == nil {
+			result.ReplacesTasks, err = s.try(st, ch, private)
 		}
 		if errors.As(err, &refusal) {
 			result.Code, result.Error = uint32(refusal.Code()), refusal.Message()
 		} else if err != nil {
 			return nil, err
 		}
+		quota.step(len(resp.Results))
 		resp.Results = append(resp.Results, result)
+	}
+	if step, refusal := quota.verdict(); refusal != nil {
+		resp.Results[step].Code, resp.Results[step].Error = uint32(refusal.Code()), refusal.Message()
+		_ = s.m.record(ctx, refusedChange(st, actOf(ctx), req.Msg.Changes[step], refusal), nil) // refused either way
 	}
 	return connect.NewResponse(resp), nil
 }
 
+// quotaCheck follows a user's usage through the steps of a deploy.
+type quotaCheck struct {
+	st          *state.State
+	user        spec.User
+	first, last rights.Usage
+	excess      error // of the first step that exceeds the quota
+	at          int   // that step
+}
+
+func newQuotaCheck(st *state.State, u spec.User) *quotaCheck {
+	q := &quotaCheck{st: st, user: u}
+	if len(u.Quota) > 0 {
+		q.first = rights.Of(st, u).Usage()
+		q.last = q.first
+	}
+	return q
+}
+
+// step looks at the state after a step.
+func (q *quotaCheck) step(i int) {
+	if len(q.user.Quota) == 0 {
+		return
+	}
+	scope := rights.Of(q.st, q.user)
+	now := scope.Usage()
+	if q.excess == nil {
+		q.excess, q.at = scope.Excess(q.last, now), i
+	}
+	q.last = now
+}
+
+// verdict returns the step that the managers would refuse. The refusal has the figures of the whole deploy, if that
+// exceeds the quota in the end.
+func (q *quotaCheck) verdict() (step int, refusal *connect.Error) {
+	if q.excess != nil {
+		errors.As(cmp.Or(rights.Of(q.st, q.user).Excess(q.first, q.last), q.excess), &refusal)
+	}
+	return q.at, refusal
+}
+
 // mayChange refuses a change that goes beyond the caller's stacks, and records that.
-func (s *service) mayChange(ctx context.Context, st *state.State, ch *shoalv1.Change) error {
+func (s *service) mayChange(
+	ctx context.Context, st *state.State, ch *shoalv1.Change,
+) (_ []state.Private, warnings []string, _ error) {
 	u := userOf(ctx)
 	if u.Role != spec.RoleDeploy {
-		return nil
+		return nil, nil, nil
 	}
-	err := asRPCError(rights.Of(st, u).CheckChange(ch))
+	scope := rights.Of(st, u)
+	err := asRPCError(scope.CheckChange(ch))
 	if connect.CodeOf(err) == connect.CodePermissionDenied {
 		_ = s.m.record(ctx, refusedChange(st, actOf(ctx), ch, err), nil) // the change is refused either way
 	}
-	return err
+	return scope.Private(), scope.Warnings(), err
 }
 
 // try does to a copy of the state what Propose would do to the real one. It reports whether the
 // change replaces the tasks of a service.
-func (s *service) try(st *state.State, ch *shoalv1.Change) (replaces bool, err error) {
+func (s *service) try(st *state.State, ch *shoalv1.Change, private []state.Private) (replaces bool, err error) {
 	cmd, err := s.command(st, ch)
 	if err != nil {
 		return false, err
 	}
+	cmd.Private = private
 	level, err := s.m.allowed(cmd)
 	if err != nil {
 		return false, err

@@ -33,6 +33,7 @@ const gossipInterval = 500 * time.Millisecond
 // gossipSeen is what a node's last report said of its keys.
 type gossipSeen struct {
 	newest, used uint64 // generations
+	locked       bool   // see shoalv1.ReportRequest
 }
 
 func newGossipKey(generation uint64) state.GossipKey {

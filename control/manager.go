@@ -24,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/control/internal/leases"
 	"github.com/shoalnet/shoal/control/internal/once"
 	"github.com/shoalnet/shoal/control/internal/reach"
+	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
@@ -517,6 +518,9 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	}
 	call, note := callOf(ctx), c.Request
 	c.Request = call.Request(note)
+	if a := actOf(ctx); a != nil {
+		c.Private = a.private
+	}
 	level, err := m.allowed(c)
 	if err != nil {
 		return state.Result{}, err
@@ -610,6 +614,6 @@ func rpcError(err error) error {
 func (m *Manager) Handler() http.Handler {
 	s := &service{m}
 	_, h := shoalv1connect.NewControlHandler(s, peer.CompressLarge(), connect.WithReadMaxBytes(state.MaxCommand),
-		connect.WithInterceptors(access.Interceptor{Concerns: needsCheck, Check: checker{s}.run}, peer.Owner{}, known{m}))
+		connect.WithInterceptors(access.Interceptor{Concerns: needsCheck, Check: checker{s, &rights.Turns{}}.run}, peer.Owner{}, known{m}))
 	return h
 }

@@ -39,6 +39,7 @@ func (s *service) read(fn func(*state.State) error) error {
 // newNetwork returns the network that a request asks for.
 func newNetwork(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, error) {
 	n := spec.Network{ID: id, Name: r.Name, Driver: r.Driver, Labels: r.Labels, MTU: int(r.Mtu), Internal: r.Internal, Options: r.Options, Node: r.Node, Unattachable: r.Unattachable, Created: time.Now().UnixMilli()}
+	n.IPAMOptions = r.IpamOptions
 	err := spec.ValidatePolicy(r.Policy)
 	if err != nil {
 		return n, invalid(err)
@@ -143,7 +144,7 @@ func (s *service) ConnectNetwork(ctx context.Context, req *connect.Request[shoal
 	}
 	res, err := s.proposeWhenFree(ctx, state.Command{ConnectNetwork: &state.ConnectNetwork{
 		Network: req.Msg.GetNetwork(), Target: req.Msg.GetTarget(), Aliases: req.Msg.GetAliases(), Addrs: addrs,
-		Iface: iface, MAC: req.Msg.GetMac(), Links: req.Msg.GetLinks(),
+		Iface: iface, MAC: req.Msg.GetMac(), Links: req.Msg.GetLinks(), Amend: req.Msg.GetAmend(),
 	}})
 	if err != nil {
 		return nil, err
@@ -632,7 +633,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	s.m.managing(r.Node, r.ManagerReady)
 	s.m.showing(r.Node, r.CertificateRoot)
 	s.m.runs(r.Node, int(r.Level))
-	s.m.sees(r.Node, gossipSeen{newest: r.GossipKey, used: r.GossipKeyUsed})
+	s.m.sees(r.Node, gossipSeen{newest: r.GossipKey, used: r.GossipKeyUsed, locked: r.Locked})
 	if r.Addr != "" {
 		now.ControlPort, now.GossipPort, now.DataPath = int(r.ControlPort), int(r.GossipPort), r.DataPath
 		now.Platform, now.Containers, now.ContainersWhy = r.Platform, r.Containers, r.ContainersWhy

@@ -10,6 +10,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // snapshotEntries is the default number of entries between two snapshots of the log.
@@ -20,7 +21,9 @@ func (s *service) ShowCluster(
 	context.Context, *connect.Request[shoalv1.ShowClusterRequest],
 ) (*connect.Response[shoalv1.ShowClusterResponse], error) {
 	resp := &shoalv1.ShowClusterResponse{}
+	var managers []spec.Node
 	err := s.read(func(st *state.State) error {
+		managers = st.NodesWhere(func(n *spec.Node) bool { return n.Role == spec.RoleManager })
 		c, _ := st.Cluster()
 		set := st.Settings()
 		key, _ := st.UnlockKey()
@@ -31,6 +34,7 @@ func (s *service) ShowCluster(
 		}
 		return nil
 	})
+	resp.UnlikeAutolock, resp.ManagersDown = s.m.Autolock().unlike(managers, resp.GetAutolock())
 	return connect.NewResponse(resp), err
 }
 

@@ -126,7 +126,7 @@ func GiveUp(dataDir string) error {
 		k.GivenUp = true
 		err = k.save(dataDir)
 	}
-	return errors.Join(err, os.RemoveAll(RaftDir(dataDir)), os.RemoveAll(LockPath(dataDir)))
+	return errors.Join(err, os.RemoveAll(NextPath(dataDir)), os.RemoveAll(RaftDir(dataDir)), os.RemoveAll(LockPath(dataDir)))
 }
 
 // store is what raft keeps on disk.

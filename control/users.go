@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto"
 	"crypto/hmac"
 	"crypto/sha256"
 	"errors"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/peer"
@@ -94,15 +94,17 @@ func (s *service) CreateUser(
 		return nil, err
 	}
 	u.ID, u.Created = spec.NewID(), time.Now().UnixMilli()
-	invitation, err := s.invite(u, req.Msg.ExpiresMs)
+	c, invitation := &state.ChangeUser{Create: u}, ""
+	if req.Msg.Credential == nil {
+		if invitation, err = s.invite(u, req.Msg.ExpiresMs); err != nil {
+			return nil, err
+		}
+	}
+	res, login, err := s.logins().change(ctx, c, invitation, req.Msg.Credential)
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.m.Propose(ctx, noting(invitation, state.Command{ChangeUser: &state.ChangeUser{Create: u}}))
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&shoalv1.CreateUserResponse{User: api.User(*res.User), Invitation: res.Note}), nil
+	return connect.NewResponse(&shoalv1.CreateUserResponse{User: api.User(*res.User), Invitation: res.Note, Credential: login}), nil
 }
 
 // UpdateUser changes the rights or the keys of a user.
@@ -110,11 +112,12 @@ func (s *service) UpdateUser(
 	ctx context.Context, req *connect.Request[shoalv1.UpdateUserRequest],
 ) (_ *connect.Response[shoalv1.UpdateUserResponse], err error) {
 	r, resp := req.Msg, &shoalv1.UpdateUserResponse{}
-	c := &state.ChangeUser{Ref: r.Ref, Version: r.Version, RemoveKeys: r.RemoveKeys}
+	c := &state.ChangeUser{Ref: r.Ref, Version: r.Version, RemoveKeys: r.RemoveKeys, SetQuota: r.SetQuota, RemoveQuota: r.RemoveQuota}
 	if r.User != nil {
 		if c.Rights, err = rightsOf(r.User); err != nil {
 			return nil, err
 		}
+		c.Rights.Quota = nil // older commands would remove it
 	}
 	if r.Invite {
 		c.Invite = &spec.User{}
@@ -122,12 +125,21 @@ func (s *service) UpdateUser(
 			return nil, err
 		}
 	}
-	res, err := s.m.Propose(ctx, noting(resp.Invitation, state.Command{ChangeUser: c}))
+	res, login, err := s.logins().change(ctx, c, resp.Invitation, r.Credential)
 	if err != nil {
 		return nil, err
 	}
-	resp.User, resp.Invitation = api.User(*res.User), res.Note
+	resp.User, resp.Invitation, resp.Credential = api.User(*res.User), res.Note, login
 	return connect.NewResponse(resp), nil
+}
+
+// withUsage returns a user with what its stacks have, if it has a quota.
+func withUsage(st *state.State, u spec.User) *shoalv1.User {
+	out := api.User(u)
+	if len(u.Quota) > 0 {
+		out.Used = rights.Of(st, u).Usage().Amounts
+	}
+	return out
 }
 
 // ListUsers returns users.
@@ -138,7 +150,7 @@ func (s *service) ListUsers(
 	err := s.read(func(st *state.State) error {
 		users, err := pick(req.Msg.Refs, st.Users, st.User)
 		for _, u := range users {
-			resp.Users = append(resp.Users, api.User(u))
+			resp.Users = append(resp.Users, withUsage(st, u))
 		}
 		return err
 	})
@@ -182,7 +194,7 @@ func (s *service) AcceptInvitation(
 		denied.Meta().Set(wrongTokenHeader, "1")
 		return nil, denied
 	}
-	return s.certifyUser(ctx, change, pub)
+	return s.logins().certify(ctx, change, pub)
 }
 
 // invited returns the user whose invitation a key comes with, and the change that accepts the key, or else why not.
@@ -217,35 +229,12 @@ func (s *service) RenewLogin(
 		return nil, invalid(errors.New("only a user can renew a certificate, for the key that the call comes with"))
 	}
 	key := &spec.UserKey{ID: a.actor.Key, End: time.Now().Add(peer.CertificateLife).UnixMilli()}
-	return s.certifyUser(ctx, &state.ChangeUser{Ref: a.user.ID, RenewKey: key}, pub)
-}
-
-// certifyUser proposes a change of a user's key, and signs the key.
-func (s *service) certifyUser(
-	ctx context.Context, c *state.ChangeUser, pub crypto.PublicKey,
-) (*connect.Response[shoalv1.Login], error) {
-	t, cluster, err := s.trust()
-	if err != nil {
-		return nil, err
+	if s.m.level() >= spec.LevelTeams {
+		if key.Outer, err = outerOf(req.Msg.OuterAddrs); err != nil {
+			return nil, err
+		}
 	}
-	root, err := Signer(t)
-	if err != nil {
-		return nil, connect.NewError(connect.CodeInternal, err)
-	}
-	res, err := s.m.Propose(ctx, state.Command{ChangeUser: c})
-	if err != nil {
-		return nil, err
-	}
-	der, err := root.SignUser(pub, res.User.Name, cluster.ID)
-	if err != nil {
-		return nil, connect.NewError(connect.CodeInternal, err)
-	}
-	out := &shoalv1.Login{
-		User: api.User(*res.User), Cluster: cluster.ID,
-		Certificate: &shoalv1.Certificate{Chain: [][]byte{der}, Roots: roots(t)},
-	}
-	out.Managers, _ = s.m.Whereabouts()
-	return connect.NewResponse(out), nil
+	return s.logins().certify(ctx, &state.ChangeUser{Ref: a.user.ID, RenewKey: key}, pub)
 }
 
 // ShowLogin returns the user who calls.
@@ -254,7 +243,7 @@ func (s *service) ShowLogin(
 ) (*connect.Response[shoalv1.ShowLoginResponse], error) {
 	resp := &shoalv1.ShowLoginResponse{}
 	if u := userOf(ctx); u.ID != "" {
-		resp.User = api.User(u)
+		s.m.fsm.read(func(st *state.State) { resp.User = withUsage(st, u) })
 	}
 	return connect.NewResponse(resp), nil
 }

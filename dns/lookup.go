@@ -26,6 +26,7 @@ const gatewayName = "gateway"
 // it is given to a Server.
 type Asker struct {
 	Task     string   // ID
+	Service  string   // ID, if the task is a replica; it prefers the names of that service's stack
 	Networks []string // IDs, in the order of its interfaces
 	// NoForward: the task has no way out, so none of its questions leaves the
 	// node by way of the node's own resolvers.
@@ -59,26 +60,29 @@ type target struct {
 // find returns what a name (lower case, without the last dot) stands for, and
 // whether it exists at all: a service without a replica does, and has none.
 //
-// Of several networks that know the name, the first that has something to show
-// is taken, in the order of the asker's interfaces. The targets may be in buf,
-// which must be empty and may be nil.
+// The asker's own stack goes first. Of several networks that know the name, the first
+// that has something to show is taken, in the order of the asker's interfaces. The
+// targets may be in buf, which must be empty and may be nil.
 func (z *Zone) find(a *Asker, name string, buf []target) (targets []target, exists bool) {
 	if to, ok := a.Links[name]; ok {
 		name = lower(to)
 	}
 	name, own := cutDomain(name)
-	for _, id := range a.Networks {
-		if z.networks[id] == nil {
-			continue
+	who := z.sideOf(a, name)
+	for _, who.onlyOwn = range [...]bool{true, false} {
+		for _, id := range a.Networks {
+			if z.networks[id] == nil || who.onlyOwn && !who.prefers {
+				continue
+			}
+			t, ok := z.on(buf, who, id, name, "")
+			if len(t) > 0 {
+				return t, true
+			}
+			exists = exists || ok
 		}
-		t, ok := z.on(buf, id, name, "")
-		if len(t) > 0 {
-			return t, true
+		if exists {
+			return nil, true
 		}
-		exists = exists || ok
-	}
-	if exists {
-		return nil, true
 	}
 	// The name may be qualified: NAME.NETWORK, NAME.NODE, NAME.NODE.NETWORK.
 	// Names may hold dots themselves, so each is tried.
@@ -95,14 +99,14 @@ func (z *Zone) find(a *Asker, name string, buf []target) (targets []target, exis
 			var t []target
 			var ok bool
 			if n.name == by {
-				if t, ok = z.on(buf, id, base, ""); !ok {
-					t, ok = z.onNode(buf, id, base)
+				if t, ok = z.on(buf, z.sideOf(a, base), id, base, ""); !ok {
+					t, ok = z.onNode(buf, who, id, base)
 				}
 				if !ok && own && base == gatewayName {
 					t, ok = []target{{gatewayName, id, n.gateways}}, true
 				}
 			} else if node, known := z.nodes[by]; known {
-				t, ok = z.on(buf, id, base, node)
+				t, ok = z.on(buf, z.sideOf(a, base), id, base, node)
 			}
 			if len(t) > 0 {
 				return t, true
@@ -114,13 +118,13 @@ func (z *Zone) find(a *Asker, name string, buf []target) (targets []target, exis
 }
 
 // onNode is on for NAME.NODE.
-func (z *Zone) onNode(buf []target, network, name string) ([]target, bool) {
+func (z *Zone) onNode(buf []target, who side, network, name string) ([]target, bool) {
 	for i := len(name) - 1; i > 0; i-- {
 		if name[i] != '.' {
 			continue
 		}
 		if node, ok := z.nodes[name[i+1:]]; ok {
-			if t, ok := z.on(buf, network, name[:i], node); ok {
+			if t, ok := z.on(buf, who, network, name[:i], node); ok {
 				return t, true
 			}
 		}
@@ -148,9 +152,11 @@ func (u *unit) named(out []target, network, node string, slot int) []target {
 
 // on returns what an unqualified name stands for on one network; with a node,
 // only what is there.
-func (z *Zone) on(buf []target, network, name, node string) ([]target, bool) {
+func (z *Zone) on(buf []target, who side, network, name, node string) ([]target, bool) {
 	claims, _ := z.names.get(nameKey{network, name})
-	if len(claims) == 0 {
+	if claims = who.sees(claims, name); len(claims) == 0 && who.onlyOwn {
+		return nil, false
+	} else if len(claims) == 0 {
 		return z.slot(buf, network, name, node)
 	}
 	strong := slices.ContainsFunc(claims, func(c claim) bool { return c.kind != claimWeak })

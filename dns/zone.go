@@ -45,8 +45,9 @@ type unit struct {
 	key     unitKey
 	name    string // of the service, lower case; "" where it is unknown
 	vips    []netip.Addr
-	answers []netip.Addr // vips, without those of IPv6 if the replicas have it switched off
-	aliases []string     // lower case
+	answers []netip.Addr   // vips, without those of IPv6 if the replicas have it switched off
+	aliases []string       // lower case
+	scope   spec.NameScope // it outlasts the service, whose tasks still ask while they end
 	eps     []*endpoint
 }
 
@@ -211,6 +212,7 @@ func (c *unitChange) apply(k unitKey, old *unit) *unit {
 		u.name, u.vips, u.aliases = "", nil, nil
 		if s := c.service; s != nil && s.On(k.network) {
 			u.name, u.vips, u.aliases = lower(s.Spec.Name), s.VIPsOn(k.network), lowerAll(s.AliasesOn(k.network))
+			u.scope = s.Names
 		}
 	}
 	if len(c.remove)+len(c.add) > 0 {
@@ -320,7 +322,7 @@ func (e *edits) withdraw(u *unit) {
 
 // equalServices compares what names depend on.
 func equalServices(a, b *spec.Service) bool {
-	return a.Spec.Name == b.Spec.Name &&
+	return a.Spec.Name == b.Spec.Name && a.Names.Equal(b.Names) &&
 		slices.EqualFunc(a.VIPs, b.VIPs, func(x, y spec.VIPs) bool {
 			return x.Network == y.Network && slices.Equal(x.Addrs, y.Addrs)
 		}) &&

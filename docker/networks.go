@@ -58,6 +58,9 @@ func ToNetwork(in network.CreateRequest) (*shoalv1.CreateNetworkRequest, error) 
 		if i.Driver != "" && i.Driver != "default" {
 			return nil, unsupported("IPAM driver %s is not supported: omit it", i.Driver)
 		}
+		if len(i.Options) > 0 {
+			out.IpamOptions = i.Options
+		}
 		for _, c := range i.Config {
 			if !c.Subnet.IsValid() {
 				continue

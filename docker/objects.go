@@ -2,6 +2,7 @@ package docker
 
 import (
 	"cmp"
+	"encoding/json"
 	"maps"
 	"net/netip"
 	"slices"
@@ -14,6 +15,9 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -59,7 +63,27 @@ func Service(w *shoalv1.Service, nets Networks) (swarm.Service, error) {
 	if err != nil {
 		return swarm.Service{}, err
 	}
-	return serviceOf(s, w.Revision, nets), nil
+	out := serviceOf(s, w.Revision, nets)
+	asPosted(&out.Spec, s.Spec, nets)
+	if s.Previous != nil {
+		asPosted(out.PreviousSpec, *s.Previous, nets)
+	}
+	return out, nil
+}
+
+// asPosted takes out of a spec what its client had left out, and what Shoal has only filled in.
+func asPosted(out *swarm.ServiceSpec, s spec.ServiceSpec, nets Networks) {
+	var posted swarm.ServiceSpec
+	if json.Unmarshal([]byte(s.Docker), &posted) != nil {
+		return
+	}
+	if on := s.Networks; len(posted.TaskTemplate.Networks) == 0 && len(on) == 1 && len(on[0].Aliases) == 0 &&
+		nets[on[0].Network].GetName() == spec.DefaultNetwork {
+		out.TaskTemplate.Networks = nil
+	}
+	if posted.EndpointSpec == nil && len(s.Ports) == 0 && s.EndpointMode != spec.EndpointModeDNSRR {
+		out.EndpointSpec = nil
+	}
 }
 
 func serviceOf(s spec.Service, revision uint64, nets Networks) swarm.Service {
@@ -140,13 +164,28 @@ func taskOf(w *shoalv1.Task, t spec.Task, of *shoalv1.Service, nets Networks) sw
 	} else if t.Desired == spec.DesiredRunning && t.Status.State.Ended() { // schedulers take it for busy otherwise
 		out.DesiredState = swarm.TaskStateShutdown
 	}
-	out.Spec.ForceUpdate = of.GetSpec().GetForceUpdate()
+	version := of.GetSpec()
+	if w.Revision != of.GetRevision() && of.GetPreviousSpec() != nil {
+		version = of.GetPreviousSpec()
+	}
+	out.Spec.ForceUpdate = version.GetForceUpdate()
 	state := t.Status.State
 	out.Status = swarm.TaskStatus{Timestamp: instant(cmp.Or(t.Status.At, t.Created)), State: taskState(state), Message: cmp.Or(t.Status.Message, state.String()),
-		ContainerStatus: &swarm.ContainerStatus{ContainerID: t.ID, PID: max(t.Status.PID, 0), ExitCode: t.Status.ExitCode}, PortStatus: swarm.PortStatus{Ports: portConfigs(t.Ports)}}
+		ContainerStatus: containerStatus(w), PortStatus: swarm.PortStatus{Ports: portConfigs(t.Ports)}}
 	// A task that is well has no error: the client shows it in place of how far it is.
-	if state == spec.TaskPending || state == spec.TaskFailed || state == spec.TaskRejected || state == spec.TaskLost {
+	if waitsItsTurn(w) {
+		if !mode.Job() {
+			out.DesiredState = swarm.TaskStateReady
+		}
+	} else if state == spec.TaskPending || state == spec.TaskFailed || state == spec.TaskRejected || state == spec.TaskLost {
 		out.Status.Err = t.Status.Message
+		switch why := causeof.Task(w); {
+		case state != spec.TaskFailed:
+		case why.Code == cause.NoImage:
+			out.Status.State = swarm.TaskStateRejected
+		case why.Code == cause.Exited: // tools look for these words
+			out.Status.Err = "task: non-zero exit (" + why.Arg(cause.ExitCode) + ")"
+		}
 	} else if w.VolumeNote != "" {
 		out.Status.Err = w.VolumeNote // the only text that 'docker service ps' shows
 	} else if f := findings.Of(w); f != nil {
@@ -163,6 +202,32 @@ func taskOf(w *shoalv1.Task, t spec.Task, of *shoalv1.Service, nets Networks) sw
 		out.Spec.Networks = append(out.Spec.Networks, swarm.NetworkAttachmentConfig{Target: a.Network, Aliases: a.Aliases})
 	}
 	return out
+}
+
+// HasContainer reports whether the program of a task runs or has run. Until then a swarm's task has no container.
+func HasContainer(t *shoalv1.Task) bool {
+	st := t.GetStatus()
+	if !client.Ended(t) {
+		return st.GetPid() > 0 || st.GetState() == spec.TaskRunning.String() || st.GetState() == spec.TaskStopping.String()
+	}
+	return t.GetNode() != "" && st.GetState() != spec.TaskRejected.String() && causeof.Task(t).Code != cause.NoImage
+}
+
+func containerStatus(t *shoalv1.Task) *swarm.ContainerStatus {
+	switch st := t.GetStatus(); {
+	case HasContainer(t):
+		return &swarm.ContainerStatus{ContainerID: t.GetId(), PID: int(max(st.GetPid(), 0)), ExitCode: int(st.GetExitCode())}
+	case client.Ended(t) && t.GetNode() != "":
+		return &swarm.ContainerStatus{}
+	}
+	return nil
+}
+
+// waitsItsTurn reports whether a task only waits for another to end, or for the delay of a restart.
+func waitsItsTurn(t *shoalv1.Task) bool {
+	why := causeof.Task(t)
+	return t.GetStatus().GetState() == spec.TaskPending.String() && t.GetDesired() == spec.DesiredRunning &&
+		(why.Code == cause.WaitsForOld || why.Code == cause.WaitsForTurn || why.Arg(cause.Restart) != "")
 }
 
 // Node is a node as Docker's API has it.
@@ -206,7 +271,7 @@ func Network(w *shoalv1.Network) (network.Network, error) {
 		return network.Network{}, err
 	}
 	out := network.Network{Name: n.Name, ID: n.ID, Created: instant(n.Created), Scope: Scope(n.Driver), Driver: n.Driver, EnableIPv4: true, Internal: n.Internal, Attachable: !n.Unattachable,
-		Options: networkOptions(n), Labels: orEmpty(n.Labels), IPAM: network.IPAM{Driver: "default", Config: []network.IPAMConfig{}}}
+		Options: networkOptions(n), Labels: orEmpty(n.Labels), IPAM: network.IPAM{Driver: "default", Options: n.IPAMOptions, Config: []network.IPAMConfig{}}}
 	for i, s := range n.Subnets {
 		c := network.IPAMConfig{Subnet: s}
 		if i < len(n.Gateways) {

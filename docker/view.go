@@ -194,7 +194,8 @@ func TaskView(w *shoalv1.Task, nodes, nets client.Names) (Object, error) {
 	d, box := taskOf(w, t, nil, nil), containerOf(w, t, nil, nil)
 	ownTaskSpec(&d.Spec, t.Spec)
 	d.Status.State, d.Status.Timestamp = swarm.TaskState(t.Status.State.String()), instant(t.Status.At)
-	d.Status.Message, d.Status.Err, d.Status.ContainerStatus.PID = t.Status.Message, t.Status.Message, t.Status.PID
+	d.Status.Message, d.Status.Err = t.Status.Message, t.Status.Message
+	d.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: t.ID, PID: t.Status.PID, ExitCode: t.Status.ExitCode}
 	box.Image, box.Config.Labels = t.Spec.Image, t.Spec.Labels
 	box.State.Pid, box.State.Error = t.Status.PID, t.Status.Message
 	box.HostConfig.NetworkMode = container.NetworkMode(networkMode(t, nets.Of))

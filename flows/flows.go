@@ -9,6 +9,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/reserved"
 )
 
 // Reader reads the flows in a network's namespace on a node.
@@ -37,6 +38,9 @@ type Row struct {
 
 // Names are what a filter can choose a row by.
 func (r Row) Names() []string { return []string{r.Source, r.Destination, r.Network} }
+
+// Proxy is the source of the connections of the proxy that serves routes.
+const Proxy = "(proxy)"
 
 // place is an address on a network.
 type place struct{ network, addr string }
@@ -82,6 +86,9 @@ func Sum(c Cluster, told map[string][]*shoalv1.Flow) []Row {
 			// client is outside.
 			if at := src.node; f.Refused == 0 && (inside && at != node || !inside && known && dst.node != "" && dst.node != node) {
 				continue
+			}
+			if f.Src == reserved.ProxyAddr.String() || f.Src == reserved.ProxyAddr6.String() {
+				src.name = Proxy
 			}
 			k := Row{Source: cmp.Or(src.name, f.Src), Destination: cmp.Or(dst.name, f.Server), Port: f.Port, Protocol: f.Protocol, Network: cmp.Or(networks[f.Network], f.Network)}
 			r := rows[k]

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 const sequenceLength = 30
 
 // besideDockerd starts a lab whose node1 is in no cluster, with Debian's dockerd on node2.
-func besideDockerd(t *testing.T, name string) (site, differential.Pair) {
+func besideDockerd(t *testing.T, name string) (site, differential.Pair, *dockerEngine) {
 	t.Helper()
 	busybox := needContainers(t, "docker", "dockerd")
 	dir, err := os.MkdirTemp("/tmp", "shoal-dif") //nolint:usetesting // a socket's path must be short
@@ -39,7 +40,7 @@ func besideDockerd(t *testing.T, name string) (site, differential.Pair) {
 	return s, differential.Pair{
 		Reference: differential.At(filepath.Join(dir, "docker.sock")),
 		Tested:    differential.At(filepath.Join(s.Nodes()[0].Dir, "run/docker.sock")),
-	}
+	}, d
 }
 
 // likeDockerd fails the test with the shortest part of a sequence at which Shoal differs from dockerd.
@@ -82,10 +83,39 @@ func (s site) generated(p differential.Pair, first, n uint64) {
 	}
 }
 
-// TestLikeDockerd: Shoal answers generated sequences of calls as dockerd does. SHOAL_SEQUENCE gives it one instead.
+// likeASwarm compares the lives of services, those side by side that leave the node alone.
+func (s site) likeASwarm(p differential.Pair, reference *dockerEngine) {
+	s.Helper()
+	reference.must("swarm init --advertise-addr %s", s.addrOf("node2"))
+	defer reference.must("swarm leave --force")
+	live := func(l differential.Life) {
+		found, err := p.Live(s.Context(), l)
+		for _, d := range found {
+			s.Errorf("a service %s: %s: Docker has %q, Shoal has %q", l.Name, d.Key, d.Reference, d.Tested)
+		}
+		if err != nil {
+			s.Errorf("a service %s: %v", l.Name, err)
+		}
+	}
+	var wg sync.WaitGroup
+	for _, l := range differential.Lives {
+		if !l.Alone() {
+			wg.Go(func() { live(l) })
+		}
+	}
+	wg.Wait()
+	for _, l := range differential.Lives {
+		if l.Alone() {
+			live(l)
+		}
+	}
+}
+
+// TestLikeDockerd: Shoal answers generated sequences of calls as dockerd does, and shows services, tasks and nodes as a
+// swarm does. SHOAL_SEQUENCE gives it one sequence instead.
 func TestLikeDockerd(t *testing.T) {
 	t.Parallel()
-	s, p := besideDockerd(t, "dif")
+	s, p, swarm := besideDockerd(t, "dif")
 	calls, err := differential.Parse(os.Getenv("SHOAL_SEQUENCE"))
 	switch {
 	case err != nil:
@@ -94,12 +124,13 @@ func TestLikeDockerd(t *testing.T) {
 		s.likeDockerd(p, "the sequence", calls)
 	default:
 		s.generated(p, 1, 4)
+		s.likeASwarm(p, swarm)
 	}
 }
 
 // TestLikeDockerdLong has more sequences. SHOAL_SEED is the seed of the first.
 func TestLikeDockerdLong(t *testing.T) {
 	long(t)
-	s, p := besideDockerd(t, "difl")
+	s, p, _ := besideDockerd(t, "difl")
 	s.generated(p, seedtest.Get(t, 5), 30)
 }

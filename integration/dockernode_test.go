@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -35,17 +36,53 @@ func TestDockerOnEachNode(t *testing.T) {
 	s.fails("node1", "in no cluster", "shoal svc create --name web box:1")
 	s.restartAgent("node1")
 	manager.comesTo(started, "inspect -f '{{.State.Pid}} {{.State.StartedAt}}' solo")
-	manager.must("swarm init --task-history-limit 2")
+	// As the installers of panels do, from a container.
+	const initSwarm = `{"ListenAddr":"0.0.0.0:2377","Spec":{"Orchestration":{"TaskHistoryRetentionLimit":2}}}`
+	request := fmt.Sprintf("POST /swarm/init HTTP/1.0\r\nContent-Length: %d\r\n\r\n%s", len(initSwarm), initSwarm)
+	manager.must("run -d --name installer -v %s/run/docker.sock:/var/run/docker.sock box:1", s.Nodes()[0].Dir)
+	if answer := atSocket(t, "/proc/"+manager.must("inspect -f {{.State.Pid}} installer")+"/root/var/run/docker.sock", request); !strings.HasPrefix(answer, "HTTP/1.1 200") {
+		t.Fatalf("swarm init from a container gets %q", answer)
+	}
+	manager.must("rm -f installer")
 	manager.comesTo(started, "inspect -f '{{.State.Pid}} {{.State.StartedAt}}' solo")
 	serves("node1")
 	manager.prints("2", "info -f {{.Swarm.Cluster.Spec.Orchestration.TaskHistoryRetentionLimit}}")
 
-	// A node can't bring containers into another's cluster.
-	join := "swarm join --token " + manager.must("swarm join-token -q worker") + " " + s.addrOf("node1") + ":2377"
-	worker.must("create --name left box:1")
-	worker.refuses("container left", "%s", join)
-	worker.must("rm left")
+	// A node brings its containers into another's cluster, unless a name is taken there.
+	join := "swarm join --availability pause --token " + manager.must("swarm join-token -q worker") + " " + s.addrOf("node1") + ":2377"
+	worker.must("network create theirs")
+	worker.must("run -d --name brought --hostname alone --network theirs -p 127.0.0.1:8080:80 box:1")
+	worker.must("run -d --name beside --network theirs box:1")
+	worker.must("run -d --name plainly box:1")
+	s.ok("node1", "shoal svc create --name first --replicas 0 box:1") // it takes that one's address
+	worker.must("restart plainly")
+	_, _ = worker.try("run --name ended box:1 sh -c 'echo last words; exit 3'")
+	worker.must("create --name solo box:1")
+	const life = "inspect -f '{{.State.Status}} {{.State.Pid}} {{.State.ExitCode}}' brought plainly ended"
+	before := worker.must(life)
+	worker.refuses("name solo is taken", "%s", join)
+	manager.prints("node1", "node ls --format {{.Hostname}}")
+	serves("node2")
+	worker.must("rename solo unused")
 	worker.must("%s", join)
+	worker.comesTo(before, life)
+	serves("node2")
+	const reaches = "exec %s sh -c 'busybox nc -w 2 $(busybox nslookup -type=a %s. | busybox tail -n +3 | " +
+		"busybox sed -n s/Address:.//p) 80 </dev/null && echo reached'"
+	worker.comesTo("reached", reaches, "beside", "brought")
+	manager.must("run -d --name visitor box:1")
+	manager.comesTo("reached", reaches, "visitor", "plainly")
+	worker.prints("own", "exec plainly sh -c 'busybox grep -q ^%s /etc/hosts && echo own'",
+		worker.must("inspect -f {{.NetworkSettings.Networks.bridge.IPAddress}} plainly"))
+	worker.prints("last words", "logs ended")
+	worker.must("start unused")
+	worker.must("restart plainly")
+	manager.prints("Pause", "node ls -f role=worker --format {{.Availability}}")
+	manager.must("node update --availability active node2")
+	worker.prints(s.addrOf("node1")+":2377", "info -f '{{range .Swarm.RemoteManagers}}{{.Addr}}{{end}}'")
+	manager.must("rm -f brought beside plainly ended unused visitor")
+	s.ok("node1", "shoal net rm theirs")
+	s.ok("node1", "shoal svc rm first")
 
 	// What tools ask that run on every node.
 	manager.must("network create -d overlay --subnet 10.77.0.0/24 app")

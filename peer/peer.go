@@ -400,8 +400,7 @@ func (p *Peer) Dial(ctx context.Context, addr, proto string, accept func(Caller)
 }
 
 func dialTLS(ctx context.Context, addr string, cfg *tls.Config) (*tls.Conn, error) {
-	d := net.Dialer{Timeout: dialTimeout}
-	raw, err := d.DialContext(ctx, "tcp", addr)
+	raw, err := dialTCP(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

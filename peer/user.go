@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"time"
 )
@@ -110,6 +111,10 @@ func (p *Peer) namedCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, e
 	}
 	if hello.ServerName != "" {
 		t.DNSNames = []string{hello.ServerName}
+	} else if h, ok := p.cfg.Users.(interface{ OuterAddrs() []netip.Addr }); ok { // a hello names no IP address
+		for _, a := range h.OuterAddrs() {
+			t.IPAddresses = append(t.IPAddresses, a.AsSlice())
+		}
 	}
 	der, err := root.issue(own.Leaf.PublicKey, t)
 	if err != nil {
@@ -156,6 +161,21 @@ func (id Identity) Dial(ctx context.Context, addr string) (_ net.Conn, led bool,
 		return nil, false, err
 	}
 	return struct{ net.Conn }{conn}, conn.ConnectionState().NegotiatedProtocol == protoUser, nil
+}
+
+type dialerKey struct{}
+
+// WithDialer returns a context in which [Identity.Dial] and a [Joiner] open their TCP connections with dial.
+func WithDialer(ctx context.Context, dial func(ctx context.Context, addr string) (net.Conn, error)) context.Context {
+	return context.WithValue(ctx, dialerKey{}, dial)
+}
+
+// dialTCP opens a connection in the way that the context asks for.
+func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	if dial, ok := ctx.Value(dialerKey{}).(func(context.Context, string) (net.Conn, error)); ok {
+		return dial(ctx, addr)
+	}
+	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
 }
 
 // RemoteClient calls an agent on another machine over the connections that dial makes.

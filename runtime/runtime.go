@@ -152,6 +152,9 @@ type Usage struct {
 	ReadBytes   uint64        // from block devices
 	WriteBytes  uint64
 	OOMKills    uint64
+
+	User, Kernel time.Duration // the parts of CPU
+	MemoryStat   string        // the control group's file memory.stat
 }
 
 // Sockets are those of a task that accept traffic on more than loopback.
@@ -266,7 +269,8 @@ type CopySpec struct {
 	// Source, of anything, to be extracted in the directory Path.
 	In     io.Reader
 	Source *CopySource
-	Owners bool // in: users and groups are the archive's by number, rather than root
+	Owners bool   // in: users and groups are the archive's by number, rather than root
+	User   string // in: USER[:GROUP] of the task that gets the files instead
 	// Found tells what is there before anything is written to Out.
 	Found func(CopySource) error
 	Out   io.Writer

@@ -69,8 +69,10 @@ type Network struct {
 	Encrypted bool `json:"encrypted,omitempty" level:"6"`
 	// Reserved are addresses that no task gets, by names that the user chose.
 	Reserved map[string]netip.Addr `json:"reserved,omitempty" level:"10"`
-	Version  uint64                `json:"version"` // raft index of the last change
-	Created  int64                 `json:"created"` // Unix milliseconds, set by the proposer
+	// IPAMOptions are only kept, for Docker's clients.
+	IPAMOptions map[string]string `json:"ipam_options,omitempty" level:"16"`
+	Version     uint64            `json:"version"` // raft index of the last change
+	Created     int64             `json:"created"` // Unix milliseconds, set by the proposer
 	// Policy is PolicyDeny if only connections that a rule allows may pass.
 	Policy string `json:"policy,omitempty" level:"6"`
 	// Unattachable is set if workers can't attach containers of other programs.
@@ -80,6 +82,7 @@ type Network struct {
 // Clone returns a deep copy.
 func (n Network) Clone() Network {
 	n.Labels, n.Options, n.Reserved = maps.Clone(n.Labels), maps.Clone(n.Options), maps.Clone(n.Reserved)
+	n.IPAMOptions = maps.Clone(n.IPAMOptions)
 	n.Subnets, n.Gateways, n.IPRanges = slices.Clone(n.Subnets), slices.Clone(n.Gateways), slices.Clone(n.IPRanges)
 	return n
 }

@@ -573,6 +573,8 @@ type Service struct {
 	Canary *Canary `json:"canary,omitempty" level:"11"`
 	// Updated is when the spec last changed, in Unix milliseconds; 0: never, or not known.
 	Updated int64 `json:"updated,omitempty" level:"10"`
+	// Names is kept by the managers.
+	Names NameScope `json:"names,omitzero" level:"16"`
 }
 
 // Ingresses returns Ingress and MoreIngress, or nothing if the service has no Ingress.
@@ -600,6 +602,7 @@ func (s Service) Clone() Service {
 		s.Update = &u
 	}
 	s.Canary = s.Canary.Clone()
+	s.Names.Private, s.Names.Kept = slices.Clone(s.Names.Private), slices.Clone(s.Names.Kept)
 	s.VIPs, s.Ports = slices.Clone(s.VIPs), slices.Clone(s.Ports)
 	for i := range s.VIPs {
 		s.VIPs[i].Addrs = slices.Clone(s.VIPs[i].Addrs)

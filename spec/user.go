@@ -45,8 +45,9 @@ type User struct {
 	ID     string   `json:"id,omitempty" level:"12"`
 	Name   string   `json:"name,omitempty" level:"12"`
 	Role   string   `json:"role,omitempty" level:"12"`
-	Stacks []string `json:"stacks,omitempty" level:"12"` // of RoleDeploy
+	Stacks []string `json:"stacks,omitempty" level:"12"` // of RoleDeploy; * stands for any characters
 	Grants []string `json:"grants,omitempty" level:"12"` // of RoleDeploy; see ParseGrant
+	Quota  Quota    `json:"quota,omitempty" level:"16"`  // of RoleDeploy; a missing kind has no limit
 
 	Keys []UserKey `json:"keys,omitempty" level:"12"`
 	// Invitation is the hash of the secret of the latest invitation, until a key is added with it.
@@ -65,6 +66,10 @@ type UserKey struct {
 	End     int64  `json:"end,omitempty" level:"12"` // of its latest certificate, in Unix milliseconds
 	// Invitation is the hash of the secret that it was added with.
 	Invitation []byte `json:"invitation,omitempty" level:"12"`
+	// Credential: no renewal moves its End.
+	Credential bool `json:"credential,omitempty" level:"16"`
+	// Outer has the addresses, separated by commas, at which its machine's docker command reaches managers through a NAT.
+	Outer string `json:"outer,omitempty" level:"16"`
 }
 
 // Key returns the user's key of an ID.
@@ -82,7 +87,17 @@ func (u User) HasRole(role string) bool {
 }
 
 // Deploys reports whether a stack is among the user's.
-func (u User) Deploys(stack string) bool { return slices.Contains(u.Stacks, stack) }
+func (u User) Deploys(stack string) bool {
+	return stack != "" && slices.ContainsFunc(u.Stacks, func(pattern string) bool { return MatchPattern(pattern, stack) })
+}
+
+// NeedsLevel returns the feature level that the user's rights need, and what needs it.
+func (u User) NeedsLevel() (int, string) {
+	if slices.ContainsFunc(u.Stacks, func(stack string) bool { return strings.Contains(stack, "*") }) {
+		return LevelTeams, "a pattern of stacks"
+	}
+	return 0, ""
+}
 
 var userName = lazyPattern(`^[a-zA-Z0-9][a-zA-Z0-9_.@+-]{0,63}$`)
 
@@ -96,16 +111,19 @@ func (u User) Validate() error {
 		return fmt.Errorf("user %s: role %.80q: use view, deploy or admin", u.Name, u.Role)
 	case u.Role == RoleDeploy && len(u.Stacks) == 0:
 		return fmt.Errorf("user %s: the role deploy needs a stack: name one with --stack", u.Name)
-	case u.Role != RoleDeploy && len(u.Stacks)+len(u.Grants) > 0:
-		return fmt.Errorf("user %s: stacks and grants are for the role deploy, and don't apply to %s", u.Name, u.Role)
+	case u.Role != RoleDeploy && len(u.Stacks)+len(u.Grants)+len(u.Quota) > 0:
+		return fmt.Errorf("user %s: stacks, grants and quotas are for the role deploy, and don't apply to %s", u.Name, u.Role)
 	case len(u.Stacks) > MaxUserStacks || len(u.Grants) > MaxUserGrants:
 		return fmt.Errorf("user %s has %d stacks and %d grants: use at most %d and %d",
 			u.Name, len(u.Stacks), len(u.Grants), MaxUserStacks, MaxUserGrants)
 	}
 	for _, stack := range u.Stacks {
-		if err := ValidateName("stack", stack); err != nil {
+		if err := ValidateName("stack", stack); err != nil && ValidateName("stack", strings.ReplaceAll(stack, "*", "x")) != nil {
 			return fmt.Errorf("user %s: %w", u.Name, err)
 		}
+	}
+	if err := u.Quota.Validate(); err != nil {
+		return fmt.Errorf("user %s: %w", u.Name, err)
 	}
 	for _, text := range u.Grants {
 		if _, err := ParseGrant(text); err != nil {
@@ -118,4 +136,27 @@ func (u User) Validate() error {
 // NameInStack reports whether a name begins with that of a stack and an underscore, in any letter case.
 func NameInStack(name, stack string) bool {
 	return len(name) > len(stack) && name[len(stack)] == '_' && strings.EqualFold(name[:len(stack)], stack)
+}
+
+// StackOfName returns the longest of some stacks that begins a name, in any letter case, and that one of the separators
+// follows; or "". Of equal ones the first counts. For a pattern it returns the shortest beginning that matches.
+func StackOfName(name, separators string, stacks []string) (owner string) {
+	for _, stack := range stacks {
+		for end := range len(name) {
+			if strings.IndexByte(separators, name[end]) < 0 || end == 0 {
+				continue
+			}
+			found := stack
+			if strings.Contains(stack, "*") && MatchPattern(strings.ToLower(stack), strings.ToLower(name[:end])) {
+				found = name[:end]
+			} else if !strings.EqualFold(name[:end], stack) {
+				continue
+			}
+			if len(found) > len(owner) {
+				owner = found
+			}
+			break
+		}
+	}
+	return owner
 }

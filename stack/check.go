@@ -32,7 +32,7 @@ func (p *Plan) check(ctx context.Context, now cluster) error {
 	if err != nil {
 		return err
 	}
-	if len(refused) > 0 && len(p.pruned) > 0 && p.first == nil && p.pruneFirst(ctx, now) {
+	if len(refused) > 0 && (len(p.pruned) > 0 && p.first == nil && p.pruneFirst(ctx, now) || p.shrinkFirst(ctx, now)) {
 		return nil
 	}
 	var errs []error
@@ -54,20 +54,6 @@ func (p *Plan) check(ctx context.Context, now cluster) error {
 	return joined(errs...)
 }
 
-// pruneFirst changes the plan to remove the pruned services first, if only that makes the managers
-// accept it. A successor may need the name or an address of a pruned service.
-func (p *Plan) pruneFirst(ctx context.Context, now cluster) bool {
-	other := *p
-	other.first = slices.Sorted(maps.Keys(p.pruned))
-	other.Changes = slices.DeleteFunc(slices.Clone(p.Changes), func(ch Change) bool { return ch.Kind == "service" })
-	other.arrange()
-	if refused, err := other.try(ctx, now); err != nil || len(refused) > 0 {
-		return false
-	}
-	*p = other
-	return true
-}
-
 // try returns the changes that the managers would refuse, and sets ReplacesTasks.
 func (p *Plan) try(ctx context.Context, now cluster) (map[object]error, error) {
 	steps, of, err := p.steps(now)
@@ -82,6 +68,11 @@ func (p *Plan) try(ctx context.Context, now cluster) (map[object]error, error) {
 	for i, r := range resp.Msg.Results[:min(len(resp.Msg.Results), len(of))] {
 		ch, code := &p.Changes[of[i]], connect.Code(r.Code)
 		ch.ReplacesTasks = ch.ReplacesTasks || r.ReplacesTasks
+		for _, w := range r.Warnings {
+			if w = ch.Kind + " " + ch.Name + ": " + w; !slices.Contains(p.Warnings, w) {
+				p.Warnings = append(p.Warnings, w)
+			}
+		}
 		if code == 0 || ch.Kind == "service" && !p.settings.Import && p.services[ch.Name].usesAny(refused) {
 			continue
 		}

@@ -15,6 +15,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/certpem"
 	"github.com/shoalnet/shoal/internal/imagecheck"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/rollout"
@@ -212,11 +213,12 @@ func NewPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 			add(Change{Kind: "service", Name: v.Spec.Name}, err)
 		}
 	}
-	errs = append(errs, p.others(now), p.dependencies(), p.checkVolumes(ctx, now))
+	errs = append(errs, p.others(ctx, now), p.dependencies(), p.checkVolumes(ctx, now))
 	if err := joined(errs...); err != nil {
 		return p, err
 	}
 	p.warnOfData(now)
+	p.warnOfKeptNames()
 	p.handOver(now)
 	p.arrange()
 	return p, p.check(ctx, now)
@@ -224,12 +226,12 @@ func NewPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 
 // others plans for the services that aren't in the files. They are pruned, or get the current
 // versions of the secrets and configs of the files.
-func (p *Plan) others(now cluster) error {
+func (p *Plan) others(ctx context.Context, now cluster) error {
 	if p.settings.Import {
 		return nil
 	}
 	wanted := byName(p.objects.Services, func(s Service) string { return s.Spec.Name })
-	current := p.current(now)
+	current, owns := p.current(now), p.c.Owns(ctx)
 	for _, name := range slices.Sorted(maps.Keys(now.services)) {
 		is := now.services[name]
 		if _, ok := wanted[name]; ok {
@@ -241,6 +243,10 @@ func (p *Plan) others(now cluster) error {
 		}
 		edit := client.EditService(is)
 		if !edit.UseVersions(current) {
+			continue
+		}
+		if !owns(is.GetSpec().GetLabels()) {
+			p.Warnings = append(p.Warnings, keepsVersions(name, is.GetSpec().GetLabels()))
 			continue
 		}
 		was, err := api.ToServiceSpec(is.Spec)
@@ -367,6 +373,11 @@ func (c cluster) has(n Need) error {
 func (p *Plan) blob(ctx context.Context, b Blob, now cluster) (Change, error) {
 	is := now.blobs(b.Kind)[b.Name]
 	ch, err := p.existing(string(b.Kind), b.Name, is != nil, is.GetLabels())
+	if p.isCertificate(b.message()) {
+		if w := certpem.ChainWarning(b.Data); w != "" {
+			p.Warnings = append(p.Warnings, "secret "+b.Name+": "+w)
+		}
+	}
 	switch {
 	case err != nil || b.Hidden && is != nil:
 		return ch, err

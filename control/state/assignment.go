@@ -143,15 +143,27 @@ func (s *State) addServices(a *Delta, has, had map[string]bool) {
 	for _, v := range maybe {
 		switch shown := !v.removed && on(v, has); {
 		case shown && (a.Since == 0 || v.Version > a.Since || !on(v, had)):
-			told := v.Service
-			told.Previous, told.Update, told.Spec.Docker = nil, nil, ""
-			told.Canary = toldCanary(v.Canary)
-			a.Services = append(a.Services, told)
+			a.Services = append(a.Services, told(v.Service))
 		case !shown && a.Since > 0 && (v.Version > a.Since || on(v, had)):
 			a.Gone = append(a.Gone, v.ID)
 		}
 	}
 	slices.SortFunc(a.Services, func(x, y spec.Service) int { return cmp.Compare(x.ID, y.ID) })
+}
+
+// told returns what all nodes on its networks get of a service. Only those with its tasks get its variables, its
+// registry login and the options of its volumes, as part of the tasks.
+func told(v spec.Service) spec.Service {
+	v.Previous, v.Update, v.Spec.Docker, v.Canary = nil, nil, "", toldCanary(v.Canary)
+	t := &v.Spec.Task
+	t.Env, t.RegistryAuth = nil, ""
+	if slices.ContainsFunc(t.Mounts, func(m spec.Mount) bool { return m.DriverOpts != nil }) {
+		t.Mounts = slices.Clone(t.Mounts)
+		for i := range t.Mounts {
+			t.Mounts[i].DriverOpts = nil
+		}
+	}
+	return v
 }
 
 // departed is a service, a task or a node that is no more, since a raft index.

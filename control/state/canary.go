@@ -349,7 +349,11 @@ func (s *State) countFailure(t *task) {
 	c := *v.Canary
 	if of.isCanary {
 		c.Progress.New.Failures++
-		c.Message = strings.TrimSuffix(fmt.Sprintf("task %s %s: %s", t.Name, state, t.Status.Message), ": ")
+		why := t.Status.Message
+		if s.rules >= spec.LevelTeams { // viewers get the message, and it has no cause to hide a part by
+			why = t.publicWhy()
+		}
+		c.Message = strings.TrimSuffix(fmt.Sprintf("task %s %s: %s", t.Name, state, why), ": ")
 	} else {
 		c.Progress.Old.Failures++
 	}

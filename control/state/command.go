@@ -28,6 +28,8 @@ type Command struct {
 	Audit *AuditRecord `json:"audit,omitempty" level:"12"`
 	// Request is no kind of command either. It makes the command take effect once.
 	Request *Request `json:"request,omitempty" level:"14"`
+	// Private goes with a command that creates or changes a service.
+	Private []Private `json:"private,omitempty" level:"16"`
 
 	InitCluster   *InitCluster   `json:"init_cluster,omitempty"`
 	CreateNetwork *CreateNetwork `json:"create_network,omitempty"`
@@ -137,6 +139,8 @@ type ConnectNetwork struct {
 	Iface   string       `json:"iface,omitempty" level:"6"`
 	MAC     string       `json:"mac,omitempty" level:"6"`
 	Links   []string     `json:"links,omitempty" level:"10"` // of a task
+	// Amend gives these settings to a task that holds nothing, and is on the network already.
+	Amend bool `json:"amend,omitempty" level:"16"`
 }
 
 // DisconnectNetwork takes a task or a service off a network.
@@ -189,6 +193,8 @@ type CreateTask struct {
 	Later bool `json:"later,omitempty" level:"5"`
 	// Docker is what a client of Docker's API posted: see spec.Task.
 	Docker string `json:"docker,omitempty" level:"10"`
+	// Adopted is set for a container that its node had before it joined.
+	Adopted *Adopted `json:"adopted,omitempty" level:"16"`
 }
 
 // StopTask asks for the end of a task. A service's task is replaced by another,

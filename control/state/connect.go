@@ -173,10 +173,17 @@ func (s *State) connectNetwork(c *ConnectNetwork) Result {
 	if !n.Wired() && t.holds() {
 		return Result{Err: failf(ErrInvalid, "a running task can't be connected to network %[2]s: create a new task instead of %[1]s", t.Name, n.Name)}
 	}
-	if slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool { return a.Network == n.ID && a.Leaving == 0 }) {
+	want, had := t.wants(), t.Attachments
+	switch i := slices.IndexFunc(want, func(a spec.NetworkAttachment) bool { return a.Network == n.ID }); {
+	case i < 0:
+		want = append(want, add)
+	case c.Amend && !t.holds():
+		add.Iface = want[i].Iface
+		want[i] = add
+	default:
 		return Result{Err: failf(ErrExists, "task %s is on network %s already", t.Name, n.Name)}
 	}
-	want, err := s.resolve(append(t.wants(), add))
+	want, err = s.resolve(want)
 	if err == nil {
 		err = s.checkNames(add.Names(), nil)
 	}
@@ -190,6 +197,10 @@ func (s *State) connectNetwork(c *ConnectNetwork) Result {
 		return Result{Err: err}
 	}
 	var u undo
+	if c.Amend && !t.holds() { // it is attached anew
+		t.Attachments = slices.DeleteFunc(slices.Clone(had), func(a spec.Attachment) bool { return a.Network == n.ID })
+		u.add(func() { t.Attachments = had })
+	}
 	if err := s.rewire(t, want, &u); err != nil {
 		u.run()
 		return Result{Err: fmt.Errorf("task %s: %w", t.Name, err)}

@@ -239,6 +239,10 @@ func everyKind(c *cluster) {
 		c.must(Command{EndLeases: &EndLeases{Tasks: []string{"nosuch"}}, Request: &Request{ID: "once"}})
 		c.must(Command{ForgetRequests: &ForgetRequests{Through: uint64(len(c.log))}})
 	}
+	if c.level >= 15 {
+		c.cut(c.sorted()[0], false)
+		c.mend(c.sorted()[0])
+	}
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {

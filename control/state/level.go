@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 15
+const Level = 16
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -43,6 +43,8 @@ var Levels = []string{
 		"single writers; commands that take effect once",
 	15: "no replicas on nodes that are cut off; all addresses of a node may change; addresses rest while a node is away; " +
 		"published ports have a network for each IP version",
+	16: "short names mean a task's own stack first; quotas, patterns of stacks and credentials; autolock can be changed; " +
+		"nodes join with their own containers",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.
@@ -69,6 +71,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	}
 	if was < LevelData && s.volumes.followsData() {
 		s.volumes.restored = s.index // each node asks what to guard
+	}
+	if was < spec.LevelTeams && s.level >= spec.LevelTeams {
+		nameScopes{s}.begin()
 	}
 	return Result{}
 }

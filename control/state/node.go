@@ -152,9 +152,10 @@ func (s *State) setNode(n *node, next spec.Node) {
 	next.Version = s.index
 	switch {
 	case was.Status != next.Status:
-		s.event("node", next.Status, n.ID, next.Name, "message", next.Message)
+		s.event("node", next.Status, n.ID, next.Name, append(nodeChanges(&was, &next), "message", next.Message)...)
 	default:
-		s.event("node", "update", n.ID, next.Name, "availability", next.Availability, "role", next.Role)
+		s.event("node", "update", n.ID, next.Name,
+			append(nodeChanges(&was, &next), "availability", next.Availability, "role", next.Role)...)
 	}
 	n.Node = next
 	if down := next.Status == spec.NodeDown; s.rules >= LevelPaths && down != (was.Status == spec.NodeDown) {

@@ -10,7 +10,7 @@ import (
 
 // This file tells what belongs to which stack. Nothing in it changes the state.
 
-// Stacks returns the sorted names of the stacks that have an object or a user.
+// Stacks returns the sorted names of the stacks that have an object or a user, and the users' patterns.
 func (s *State) Stacks() []string {
 	known := map[string]bool{}
 	for v := range s.EachService() {

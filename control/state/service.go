@@ -59,6 +59,7 @@ func (s *State) createService(c *CreateService) Result {
 		return Result{Err: err}
 	}
 	s.services[v.ID] = v
+	nameScopes{s}.follow(v, spec.ServiceSpec{})
 	s.renew(v)
 	s.nameService(v)
 	s.setPorts(v, ports, ingress)
@@ -217,13 +218,14 @@ func (s *State) updateService(c *UpdateService) Result {
 	if next.Global() != v.Spec.Global() || next.Job() != v.Spec.Job() {
 		return Result{Err: failf(ErrInvalid, "service %s: the mode of a service can't be changed: create another", v.Spec.Name)}
 	}
+	before := v.Service
 	if err := s.change(v, next, c); err != nil {
 		return Result{Err: err}
 	}
 	if c.Rollback && s.rules >= 2 {
 		v.Update = &spec.UpdateStatus{State: spec.RollbackStarted, StartedAt: c.Now, Since: s.since(), Message: "manually requested rollback"}
 	}
-	s.event("service", "update", v.ID, v.Spec.Name)
+	noteUpdate(s, &before, &v.Service)
 	out := v.Service
 	return Result{Service: &out}
 }
@@ -238,7 +240,8 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 		return err
 	}
 	for _, as := range [][]spec.NetworkAttachment{v.Spec.Networks, sp.Networks} {
-		if n := s.networks[as[0].Network]; !n.Wired() && sp.Networks[0].Network != v.Spec.Networks[0].Network {
+		if n := s.networks[as[0].Network]; !n.Wired() && sp.Networks[0].Network != v.Spec.Networks[0].Network &&
+			s.rules < spec.LevelTeams {
 			return failf(ErrInvalid, "service %s: a running service can't be connected to or disconnected from network %s: create another service", sp.Name, n.Name)
 		}
 	}
@@ -269,6 +272,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	s.touch(v.Spec.Networks)
 	s.touch(sp.Networks)
 	v.Spec, v.VIPs = sp, vips
+	nameScopes{s}.follow(v, old)
 	v.forgetCanary()
 	if s.rules >= spec.LevelContainers {
 		v.Updated = max(v.Updated, now)
@@ -306,7 +310,7 @@ func (s *State) dirty(v *service) bool {
 func (s *State) rewireAll(v *service, sp spec.ServiceSpec, u *undo) error {
 	want := taskNetworks(sp)
 	for _, t := range v.tasks {
-		if t.holds() && t.Live() {
+		if t.holds() && t.Live() && unwired(t.wants()) == unwired(want) { // the others are replaced
 			if err := s.rewire(t, want, u); err != nil {
 				return fmt.Errorf("service %s: %w", sp.Name, err)
 			}

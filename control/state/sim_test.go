@@ -590,10 +590,10 @@ func checkInvariants(t tb, s *State) {
 			}
 		} else {
 			svcNames[v.Spec.Name] = id
-			if v.Ingress != "" {
-				published[v.Ingress] = true
-				if n := s.networks[v.Ingress]; n == nil || n.Internal || !v.On(v.Ingress) {
-					t.Fatalf("service %s: its ports lead to network %s", v.Spec.Name, v.Ingress)
+			for _, ingress := range v.Ingresses() {
+				published[ingress] = true
+				if n := s.networks[ingress]; n == nil || n.Internal || !v.On(ingress) {
+					t.Fatalf("service %s: its ports lead to network %s", v.Spec.Name, ingress)
 				}
 			}
 			for i, p := range v.Ports {

@@ -505,6 +505,9 @@ func (s *State) Apply(index uint64, c Command) Result {
 	}
 	s.stir(c)
 	r := s.dispatch(c)
+	if r.Err == nil && r.Service != nil {
+		nameScopes{s}.hide(c.Private, r.Service)
+	}
 	if c.Request != nil {
 		r.Note = c.Request.Note
 		s.requests.remember(c.Request.ID, index, r)

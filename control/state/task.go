@@ -226,6 +226,7 @@ func (s *State) createTask(c *CreateTask) Result {
 		t.Status = spec.TaskStatus{State: spec.TaskShutdown, At: c.Created, Released: true}
 		t.explain(s.rules, cause.New(cause.NeverStarted))
 	}
+	c.Adopted.apply(t)
 	s.seq++
 	s.put(t)
 	s.bindTask(t)
@@ -423,6 +424,15 @@ func (t *task) explain(rules int, why spec.Cause) {
 
 // why returns the cause of a task's message.
 func (t *task) why() spec.Cause { return oldtext.Task(t.Status.Cause, t.Status.Message) }
+
+// publicWhy returns the task's message for a text that all users get. It points to the rest, if there is more.
+func (t *task) publicWhy() string {
+	text := cause.Text(oldtext.Public(t.Status.Cause, t.Status.Message))
+	if text != t.Status.Message {
+		text += " (see 'shoal svc ps " + t.ServiceName() + "')"
+	}
+	return text
+}
 
 // lose marks a task of a node that is down.
 func (s *State) lose(t *task, now int64) {

@@ -18,12 +18,20 @@ import (
 const levelDeploy = 8
 
 // sameTemplate tells whether tasks made from a are as tasks made from b.
-// Networks are not part of it: tasks change them while they run.
+// Tasks change their networks while they run, except for host and none.
 func (s *State) sameTemplate(a, b spec.ServiceSpec) bool {
 	if s.rules >= levelDeploy {
 		a.Task, b.Task = noticeable(a.Task), noticeable(b.Task)
 	}
-	return a.ForceUpdate == b.ForceUpdate && sameJSON(a.Task, b.Task)
+	return a.ForceUpdate == b.ForceUpdate && unwired(a.Networks) == unwired(b.Networks) && sameJSON(a.Task, b.Task)
+}
+
+// unwired returns the network host or none, if that is the one of some attachments; otherwise "".
+func unwired(as []spec.NetworkAttachment) string {
+	if len(as) > 0 && (as[0].Network == spec.HostNetwork || as[0].Network == spec.NoneNetwork) {
+		return as[0].Network
+	}
+	return ""
 }
 
 func sameJSON[T any](a, b T) bool {

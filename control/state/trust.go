@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"strconv"
 
 	"github.com/shoalnet/shoal/spec"
 )
@@ -132,19 +133,25 @@ type SetGossipKeys struct {
 type RotateUnlock struct {
 	Key string `json:"key"`
 	Was uint64 `json:"was"` // generation of the one before: refused with ErrConflict if it is another
+	// Switch turns autolock on, or without a Key off.
+	Switch bool `json:"switch,omitempty" level:"16"`
 }
 
 func (s *State) rotateUnlock(c *RotateUnlock) Result {
 	t := s.trust.clone()
-	if t == nil || t.Unlock == "" || c.Key == "" {
-		return Result{Err: failf(ErrInvalid, "this cluster's managers have no autolock: it can only be enabled by 'shoal init --autolock'")}
+	if t == nil || !c.Switch && (t.Unlock == "" || c.Key == "") {
+		return Result{Err: failf(ErrInvalid, "this cluster's managers have no autolock: enable it with 'shoal cluster update --autolock'")}
 	}
 	if t.UnlockGeneration != c.Was {
 		return Result{Err: failf(ErrConflict, "the unlock key was rotated in the meantime: try again")}
 	}
 	t.Unlock, t.UnlockGeneration = c.Key, c.Was+1
 	s.trust, s.changed = t, s.index // managers look at their locks
-	s.event("cluster", "unlock-rotate", s.cluster.ID, s.cluster.ID)
+	if c.Switch {
+		s.event("cluster", "update", s.cluster.ID, s.cluster.ID, "autolock", strconv.FormatBool(c.Key != ""))
+	} else {
+		s.event("cluster", "unlock-rotate", s.cluster.ID, s.cluster.ID)
+	}
 	return Result{}
 }
 

@@ -13,7 +13,7 @@ import (
 
 // ChangeUser creates, changes or removes a user.
 type ChangeUser struct {
-	// Create is a new user with an invitation. If it is set, leave the other fields empty.
+	// Create is a new user with an invitation. If it is set, leave the other fields but Credential empty.
 	Create *spec.User `json:"create,omitempty" level:"12"`
 
 	Ref     string `json:"ref,omitempty" level:"12"`
@@ -28,6 +28,11 @@ type ChangeUser struct {
 	AddKey *spec.UserKey `json:"add_key,omitempty" level:"12"`
 	// RenewKey has the ID and the new end of a key.
 	RenewKey *spec.UserKey `json:"renew_key,omitempty" level:"12"`
+	// Credential is a key that needs no invitation. It can go with Create.
+	Credential *spec.UserKey `json:"credential,omitempty" level:"16"`
+
+	SetQuota    spec.Quota `json:"set_quota,omitempty" level:"16"`
+	RemoveQuota []string   `json:"remove_quota,omitempty" level:"16"` // kinds
 }
 
 // users is the part of the state with the users. They are replaced, never changed, so readers may keep them.
@@ -111,7 +116,7 @@ func (us users) ofKey(key string) (spec.User, bool) {
 
 func (us users) change(c *ChangeUser) Result {
 	if c.Create != nil {
-		return us.create(*c.Create)
+		return us.create(*c.Create, c.Credential)
 	}
 	u, err := us.find(c.Ref)
 	switch {
@@ -127,6 +132,7 @@ func (us users) change(c *ChangeUser) Result {
 	if r := c.Rights; r != nil && (r.Role != u.Role || !slices.Equal(r.Stacks, u.Stacks) || !slices.Equal(r.Grants, u.Grants)) {
 		u.Role, u.Stacks, u.Grants, u.Version = r.Role, r.Stacks, r.Grants, us.env.Index()
 	}
+	u.Quota = changedQuota(u, c)
 	if err := u.Validate(); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
@@ -140,7 +146,7 @@ func (us users) change(c *ChangeUser) Result {
 	return Result{User: &u}
 }
 
-func (us users) create(u spec.User) Result {
+func (us users) create(u spec.User, credential *spec.UserKey) Result {
 	if err := u.Validate(); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
@@ -157,9 +163,25 @@ func (us users) create(u spec.User) Result {
 		return Result{Err: failf(ErrExhausted, "the cluster has %d users, which is the limit: remove one", spec.MaxUsers)}
 	}
 	u.Keys, u.Version = nil, us.env.Index()
+	if err := us.changeKeys(&u, &ChangeUser{Credential: credential}); err != nil {
+		return Result{Err: err}
+	}
 	us.put(&u)
 	us.env.event("user", "create", u.ID, u.Name)
 	return Result{User: &u}
+}
+
+// changedQuota returns the quota that a user has after a command. It is nil if it is empty.
+func changedQuota(u spec.User, c *ChangeUser) spec.Quota {
+	q := spec.Quota{}
+	if u.Role == spec.RoleDeploy {
+		maps.Copy(q, u.Quota)
+	}
+	maps.DeleteFunc(q, func(kind string, _ int64) bool { return slices.Contains(c.RemoveQuota, kind) })
+	if maps.Copy(q, c.SetQuota); len(q) == 0 {
+		return nil
+	}
+	return q
 }
 
 // changeKeys applies to u what a command says of keys and invitations.
@@ -173,11 +195,19 @@ func (us users) changeKeys(u *spec.User, c *ChangeUser) error {
 				u.Name, before-len(u.Keys), ref)
 		}
 	}
-	if c.Invite != nil {
-		if len(u.Keys) >= spec.MaxUserKeys {
-			return failf(ErrExhausted, "user %s has %d keys, which is the limit: remove one with --key-rm",
-				u.Name, len(u.Keys))
+	if k := c.Credential; k != nil {
+		u.Keys = slices.DeleteFunc(u.Keys, func(old spec.UserKey) bool { return old.Credential && old.End < k.Created })
+	}
+	if (c.Invite != nil || c.Credential != nil) && len(u.Keys) >= spec.MaxUserKeys {
+		return failf(ErrExhausted, "user %s has %d keys, which is the limit: remove one with --key-rm", u.Name, len(u.Keys))
+	}
+	if k := c.Credential; k != nil {
+		if k.ID == "" || us.byKey[k.ID] != nil {
+			return failf(ErrExists, "the key belongs to a user already: make another")
 		}
+		u.Keys = append(u.Keys, *k)
+	}
+	if c.Invite != nil {
 		u.Invitation, u.InvitationEnd = c.Invite.Invitation, c.Invite.InvitationEnd
 	}
 	if k := c.AddKey; k != nil {
@@ -194,7 +224,9 @@ func (us users) changeKeys(u *spec.User, c *ChangeUser) error {
 		if i < 0 {
 			return &NotFoundError{"key", k.ID}
 		}
-		u.Keys[i].End = k.End
+		if u.Keys[i].Outer = cmp.Or(k.Outer, u.Keys[i].Outer); !u.Keys[i].Credential {
+			u.Keys[i].End = k.End
+		}
 	}
 	if len(u.Keys) == 0 {
 		u.Keys = nil

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"github.com/shoalnet/shoal/internal/cause"
 	"slices"
 	"testing"
 	"time"
@@ -167,7 +168,8 @@ func TestMoveWhoseReplicaFails(t *testing.T) {
 	n2.frozen = true
 	d.must(Command{MoveVolume: &MoveVolume{ID: d.id("move"), Name: "data", To: "n2"}})
 	d.rest()
-	rejected := spec.TaskStatus{State: spec.TaskRejected, Message: "no such image", Released: true}
+	rejected := spec.TaskStatus{State: spec.TaskRejected, Message: "no such image", Released: true,
+		Cause: cause.New(cause.NoImage, cause.Detail, "no such image")}
 	task := d.s.Tasks(TaskFilter{Node: n2.id})[0]
 	d.must(Command{ReportTasks: &ReportTasks{Node: n2.id, Now: d.now, Tasks: map[string]spec.TaskStatus{task.ID: rejected}}})
 	n2.frozen = false

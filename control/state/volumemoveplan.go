@@ -318,7 +318,7 @@ func (p *planner) afterStart(m *spec.VolumeMove) (phase, message string) {
 	for _, r := range writers {
 		if t, tries := r.failuresOn(m); t != nil {
 			_, _, restarts := p.restart(r.v, t)
-			why = fmt.Sprintf("task %s failed on %s: %s", t.Name, p.s.nodeName(m.To), t.Status.Message)
+			why = fmt.Sprintf("task %s failed on %s: %s", t.Name, p.s.nodeName(m.To), t.publicWhy())
 			final = final || tries >= moveTries || !restarts && !t.holds()
 		}
 	}

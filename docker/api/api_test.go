@@ -65,7 +65,7 @@ func TestErrorsAreExactlyJSON(t *testing.T) {
 	}{
 		{"GET", "/v1.99/info", "", 400, "too new"},
 		{"GET", "/nosuch", "", 404, "page not found"},
-		{"POST", "/v1.47/build", "{}", 501, "not supported: build with a Docker Engine"},
+		{"POST", "/v1.47/build", "{}", 501, "docker buildx create --name shoal --driver docker-container"},
 		{"GET", "/containers/x/archive", "", 400, "missing path"},
 		{"POST", "/images/example.com/a/b:1/nosuch", "", 404, "page not found"},
 		{"GET", "/images/get", "", 400, "no image name given"},

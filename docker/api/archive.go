@@ -35,7 +35,13 @@ func (s *Server) archive(w http.ResponseWriter, r *http.Request) error {
 	}
 	switch {
 	case r.Method == http.MethodPut:
-		if err = s.extract(w, r, t.Task, p); err == nil {
+		start := &shoalv1.CopyRequest_Start{Path: p, In: true, Owners: true}
+		if flag(r, "copyUIDGID") {
+			if start.User = t.GetSpec().GetUser(); start.User == "" && t.Posted().Config != nil {
+				start.User = t.Posted().Config.User // the image's, before its first start
+			}
+		}
+		if err = s.extract(w, r, t.Task, start); err == nil {
 			s.record(r.Context(), t, "extract-to-dir")
 		}
 		return err
@@ -130,7 +136,7 @@ func (s *Server) pack(w http.ResponseWriter, r *http.Request, t *shoalv1.Task, p
 }
 
 // extract takes an archive into a directory of a container.
-func (s *Server) extract(w http.ResponseWriter, r *http.Request, t *shoalv1.Task, p string) error {
+func (s *Server) extract(w http.ResponseWriter, r *http.Request, t *shoalv1.Task, start *shoalv1.CopyRequest_Start) error {
 	content, err := compression.DecompressStream(r.Body)
 	if err != nil {
 		return status(http.StatusBadRequest, "archive: %v", err)
@@ -138,7 +144,7 @@ func (s *Server) extract(w http.ResponseWriter, r *http.Request, t *shoalv1.Task
 	defer content.Close()
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
-	c, err := s.copying(ctx, t, &shoalv1.CopyRequest_Start{Path: p, In: true, Owners: true})
+	c, err := s.copying(ctx, t, start)
 	if err != nil {
 		return err
 	}
@@ -166,7 +172,7 @@ func (s *Server) extract(w http.ResponseWriter, r *http.Request, t *shoalv1.Task
 		err = context.Cause(ctx)
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		return absent(err, "Could not find the file %s in container %s", p, r.PathValue("ref"))
+		return absent(err, "Could not find the file %s in container %s", start.Path, r.PathValue("ref"))
 	}
 	<-done // nobody reads the request after its handler
 	w.WriteHeader(http.StatusOK)

@@ -148,6 +148,11 @@ func hungUp(conn net.Conn) (closed bool) {
 
 // talk takes the connection over: the client's half of it is the program's input. With raw the output has no frames.
 func (s *Server) talk(w http.ResponseWriter, r *http.Request, x *session, raw bool, before prelude) error {
+	if r.ContentLength > 0 { // some clients repeat their options there, which are no input
+		if _, err := io.Copy(io.Discard, r.Body); err != nil {
+			return status(http.StatusBadRequest, "the request's body can't be read: %v", err)
+		}
+	}
 	// Output that goes on after the client has ended its half needs the whole connection.
 	conn, buf, err := http.NewResponseController(w).Hijack()
 	if err != nil {

@@ -117,6 +117,9 @@ func newNode(t *testing.T, name string) *testNode {
 	t.Cleanup(func() { cancel(); <-done })
 	handler := New(n.own, "1.2.3", log)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.URL.Path, "/swarm/") { // an answer on a hijacked connection would bypass statusWriter
+			w = struct{ http.ResponseWriter }{w}
+		}
 		handler.ServeHTTP(statusWriter{w, &n.code}, r)
 	}))
 	t.Cleanup(server.Close)

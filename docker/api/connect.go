@@ -63,6 +63,8 @@ func (s *Server) networkConnect(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	ctx := r.Context()
+	req.Amend = c.Task != nil && c.Rests() && len(req.Aliases)+len(req.Addrs)+len(req.Links)+len(req.Mac) > 0 &&
+		slices.ContainsFunc(c.GetAttachments(), func(a *shoalv1.Attachment) bool { return a.GetNetwork() == n.GetId() })
 	resp, err := s.c.Control.ConnectNetwork(ctx, connect.NewRequest(req))
 	switch {
 	case isStatus(err, http.StatusConflict) && c.Task != nil && !c.Runs(): // Docker takes that for done

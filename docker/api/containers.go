@@ -67,7 +67,12 @@ func (s *Server) containerInspect(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
-	d, err := c.Inspect(s.networksOf(ctx, docker.NetworksOf(c.Networks), c))
+	isTask := namesTask(c, r.PathValue("ref"))
+	if isTask && !docker.HasContainer(c.Task) { // the client then asks for the task
+		return status(http.StatusNotFound, "No such container: %s", r.PathValue("ref"))
+	}
+	nets := s.networksOf(ctx, docker.NetworksOf(c.Networks), c)
+	d, err := c.Inspect(nets)
 	if err != nil {
 		return err
 	}
@@ -80,7 +85,14 @@ func (s *Server) containerInspect(w http.ResponseWriter, r *http.Request) error 
 	if flag(r, "size") {
 		d.SizeRw = new(s.ownSize(ctx, c))
 	}
-	return ok(w, d)
+	if !isTask {
+		return ok(w, d)
+	}
+	both, err := withTask(d, c, nets)
+	if err != nil {
+		return err
+	}
+	return ok(w, both)
 }
 
 // ownSize returns the bytes that a container has beyond its image's; 0 if its node doesn't tell.

@@ -82,6 +82,14 @@ func (i *nodeImage) summary() image.Summary {
 	}
 }
 
+// virtualSize returns an image's size for the clients of versions that have the field VirtualSize.
+func virtualSize(r *http.Request, i *nodeImage) *int64 {
+	if newerThan(r, 44) {
+		return nil
+	}
+	return new(max(i.first.GetSize(), 0))
+}
+
 var imageIDRE = regexp.MustCompile(`^(sha256:)?[0-9a-f]{4,64}$`)
 
 // named returns the image that has a name, or nil.
@@ -187,7 +195,11 @@ func (s *Server) imageList(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	dangling, whether := f.flag("dangling")
-	out := []image.Summary{}
+	type summary struct {
+		image.Summary
+		VirtualSize *int64 `json:",omitempty"`
+	}
+	out := []summary{}
 	for _, i := range all {
 		d := i.summary()
 		if whether && dangling != (len(i.tags) == 0) || !f.labels("label", d.Labels) ||
@@ -200,7 +212,7 @@ func (s *Server) imageList(w http.ResponseWriter, r *http.Request) error {
 				continue
 			}
 		}
-		out = append(out, d)
+		out = append(out, summary{d, virtualSize(r, i)})
 	}
 	return ok(w, out)
 }

@@ -57,11 +57,12 @@ func (s *Server) imageInspect(w http.ResponseWriter, r *http.Request) error {
 	}
 	out := struct {
 		image.InspectResponse
-		Parent string
+		Parent      string
+		VirtualSize *int64 `json:",omitempty"`
 	}{image.InspectResponse{
 		ID: i.id, RepoTags: i.tags, RepoDigests: i.digests, Size: max(i.first.GetSize(), 0),
 		Created: docker.Time(i.first.GetCreatedMs()),
-	}, i.parent}
+	}, i.parent, virtualSize(r, i)}
 	var layers struct {
 		Type  string
 		Diffs []string `json:"diff_ids"`
@@ -102,6 +103,12 @@ func (s *Server) imagePull(w http.ResponseWriter, r *http.Request) error {
 	p := &progress{w: w}
 	for stream.Receive() {
 		m := stream.Msg()
+		// A pull that fails before the registry has named the layers gets the status of its error.
+		if !p.begun && (m.Done != "" || m.Layer != nil) {
+			if err := p.say(jsonstream.Message{ID: tag, Status: "Pulling from " + repository(name)}); err != nil {
+				return err
+			}
+		}
 		switch {
 		case m.Done != "":
 			_, digest, _ := strings.Cut(m.Done, "@")
@@ -118,16 +125,20 @@ func (s *Server) imagePull(w http.ResponseWriter, r *http.Request) error {
 			continue
 		case m.Layer != nil:
 			err = p.layer(m.Layer)
-		case !p.begun:
-			err = p.say(jsonstream.Message{ID: tag, Status: "Pulling from " + repository(name)})
-		case causeof.Pull(m).Code == cause.PullRetry:
+		case p.begun && causeof.Pull(m).Code == cause.PullRetry:
 			err = p.say(jsonstream.Message{Status: m.Progress})
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return p.end(s.c.Explain(stream.Err()))
+	switch err = s.c.Explain(stream.Err()); {
+	case causeof.Error(err).Code == cause.NoImage:
+		err = status(http.StatusNotFound, "%s", message(err))
+	case connect.CodeOf(err) == connect.CodeFailedPrecondition: // of the registry, and not of the request
+		err = status(http.StatusInternalServerError, "%s", message(err))
+	}
+	return p.end(err)
 }
 
 // imagePush sends an image of this node to its registry: /images/NAME/push.

@@ -154,7 +154,7 @@ func (s *Server) serviceLogs(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	o.service = true
+	o.service, o.tty = true, v.GetSpec().GetTask().GetTty()
 	if err := o.begin(); err != nil {
 		return err
 	}
@@ -170,7 +170,7 @@ func (s *Server) taskLogs(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	o.service = true
+	o.service, o.tty = true, t.GetSpec().GetTty()
 	if err := o.begin(); err != nil {
 		return err
 	}

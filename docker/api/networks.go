@@ -188,12 +188,15 @@ func (s *Server) networkInspect(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if scope := r.FormValue("scope"); scope != "" && scope != docker.Scope(n.Driver) {
-		return status(http.StatusNotFound, "network %s not found", r.PathValue("ref"))
-	}
 	d, err := inspectNetwork(n)
 	if err != nil {
 		return err
+	}
+	switch scope := r.FormValue("scope"); {
+	case scope == "swarm" && s.needManager(r.Context()) == nil: // a service can be on every network
+		d.Scope = scope
+	case scope != "" && scope != d.Scope:
+		return status(http.StatusNotFound, "network %s not found", r.PathValue("ref"))
 	}
 	all, nets, err := s.here(r.Context(), false)
 	if err != nil {
@@ -237,6 +240,10 @@ func (s *Server) networkCreate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	_, warnings := docker.FitNetwork(in)
+	if len(req.IpamOptions) > 0 && !s.atLevel(r.Context(), spec.LevelTeams) {
+		req.IpamOptions = nil
+	}
 	n, err := s.c.CreateNetwork(r.Context(), req)
 	if err != nil {
 		if code, _ := statusOf(err); code == http.StatusConflict {
@@ -245,7 +252,14 @@ func (s *Server) networkCreate(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	s.recordBridge(r.Context(), n, "create")
-	_, warnings := docker.FitNetwork(in)
+	switch {
+	case req.GetDriver() == spec.DriverOverlay && !in.Attachable:
+		warnings = append(warnings, "the network is attachable, unlike in a swarm: 'shoal net create --attachable=false' "+
+			"keeps the containers of workers out")
+	case req.GetDriver() == spec.DriverBridge && in.Scope == "swarm":
+		warnings = append(warnings, "a bridge network is on this node only, and so are its services: use the driver overlay "+
+			"for all nodes")
+	}
 	return answer(w, http.StatusCreated, network.CreateResponse{ID: n.Id, Warning: strings.Join(warnings, "; ")})
 }
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-const noBuild = "build with a Docker Engine or buildah, then push the image, or run " +
-	"'docker -H ENGINE save IMAGE | docker load'"
+const noBuild = "build in a container: 'docker buildx create --name shoal --driver docker-container', then " +
+	"'docker buildx build --builder shoal --load'. Or build on another engine, and run 'docker -H ENGINE save IMAGE | docker load'"
 
 const noPlugins = "managed plugins can't be installed: run a volume plugin as a program that listens in " +
 	"/run/docker/plugins"
@@ -43,8 +43,8 @@ func (s *Server) routes() map[string]handler {
 		"POST /networks/{ref}/disconnect": s.networkDisconnect,
 
 		"GET /swarm":              m(s.swarmInspect),
-		"POST /swarm/init":        s.swarmInit,
-		"POST /swarm/join":        s.swarmJoin,
+		"POST /swarm/init":        outlasting(s.handle(s.swarmInit)),
+		"POST /swarm/join":        outlasting(s.handle(s.swarmJoin)),
 		"POST /swarm/leave":       s.swarmLeave,
 		"POST /swarm/update":      m(s.swarmUpdate),
 		"GET /swarm/unlockkey":    m(s.swarmUnlockKey),

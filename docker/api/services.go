@@ -141,10 +141,10 @@ func auth(r *http.Request) string {
 	return a
 }
 
-// keeps tells whether the managers keep what is posted: not before all of them know how.
-func (s *Server) keeps(ctx context.Context) bool {
+// atLevel reports whether the cluster has a feature level.
+func (s *Server) atLevel(ctx context.Context, level int32) bool {
 	m, err := s.info(ctx)
-	return err == nil && m.ClusterLevel >= docker.PostedLevel
+	return err == nil && m.ClusterLevel >= level
 }
 
 func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
@@ -174,7 +174,7 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 	if w := s.pin(ctx, nil, &sp.Task); w != "" {
 		warnings = append(warnings, w)
 	}
-	if s.keeps(ctx) {
+	if s.atLevel(ctx, docker.PostedLevel) {
 		in.TaskTemplate.ContainerSpec.Image = sp.Task.Image
 		sp.Docker = docker.Posted(in)
 		docker.SetFollowsTag(&sp, follows)
@@ -289,7 +289,7 @@ func (s *Server) changed(r *http.Request, v *shoalv1.Service) (*shoalv1.ServiceS
 	if !replacesTasks(was, sp) {
 		follows = docker.FollowsTag(was) // the note alone must not make a new version
 	}
-	if docker.SetFollowsTag(&sp, follows); !s.keeps(ctx) {
+	if docker.SetFollowsTag(&sp, follows); !s.atLevel(ctx, docker.PostedLevel) {
 		sp.Docker = ""
 	}
 	return api.ServiceSpec(sp), append(warnings, fitted...), nil
@@ -324,7 +324,7 @@ func (s *Server) taskList(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	fresh, whether := f.flag("_up-to-date")
-	out := []swarm.Task{}
+	out, shown := []swarm.Task{}, map[string]swarm.Service{}
 	for _, t := range tasks {
 		of := services[t.Service]
 		if t.Service == "" || of == nil {
@@ -341,10 +341,25 @@ func (s *Server) taskList(w http.ResponseWriter, r *http.Request) error {
 			continue
 		}
 		if f.is("desired-state", desiredWords(d.DesiredState)...) {
+			withTemplate(&d, t, of, nets, shown)
 			out = append(out, d)
 		}
 	}
 	return ok(w, out)
+}
+
+// withTemplate gives a task the settings that only its service has. shown keeps the services that were converted.
+func withTemplate(d *swarm.Task, t *shoalv1.Task, of *shoalv1.Service, nets docker.Networks, shown map[string]swarm.Service) {
+	v, known := shown[t.Service]
+	if !known && of != nil {
+		v, _ = docker.Service(of, nets) // the task is worth showing without them
+		shown[t.Service] = v
+	}
+	template := v.Spec.TaskTemplate
+	if t.Revision != of.GetRevision() && v.PreviousSpec != nil {
+		template = v.PreviousSpec.TaskTemplate
+	}
+	d.Spec.Placement, d.Spec.RestartPolicy = template.Placement, template.RestartPolicy
 }
 
 // desiredWords are the words by which clients ask for tasks of a desired state.
@@ -395,6 +410,7 @@ func (s *Server) taskInspect(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	withTemplate(&d, t, services[t.Service], nets, map[string]swarm.Service{})
 	return ok(w, d)
 }
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"net/http"
 	"time"
 
@@ -64,7 +65,9 @@ func usage(t *shoalv1.StatsResponse_Task, since time.Duration) container.StatsRe
 		Networks:  map[string]container.NetworkStats{"eth0": {RxBytes: t.RxBytes, RxPackets: t.RxPackets, TxBytes: t.TxBytes, TxPackets: t.TxPackets, RxDropped: t.Dropped}},
 		BlkioStats: container.BlkioStats{IoServiceBytesRecursive: []container.BlkioStatEntry{
 			{Op: "read", Value: t.ReadBytes}, {Op: "write", Value: t.WriteBytes}}}}
-	out.MemoryStats = container.MemoryStats{Usage: t.GetMemory(), Limit: t.MemoryLimit}
+	// Docker's usage has the pages that the kernel can take back at once. Its clients subtract them.
+	cache := cmp.Or(t.MemoryStat["total_inactive_file"], t.MemoryStat["inactive_file"])
+	out.MemoryStats = container.MemoryStats{Usage: t.GetMemory() + cache, Limit: t.MemoryLimit, Stats: t.MemoryStat}
 	if t.MemoryLimit == 0 {
 		out.MemoryStats.Limit = t.NodeMemory
 	}
@@ -72,6 +75,6 @@ func usage(t *shoalv1.StatsResponse_Task, since time.Duration) container.StatsRe
 	if t.GetNodeCpuNs() == 0 { // a node of an older version
 		out.CPUStats.SystemUsage = uint64(since.Nanoseconds()) * uint64(out.CPUStats.OnlineCPUs)
 	}
-	out.CPUStats.CPUUsage.TotalUsage = t.GetCpuNs()
+	out.CPUStats.CPUUsage = container.CPUUsage{TotalUsage: t.GetCpuNs(), UsageInUsermode: t.UserNs, UsageInKernelmode: t.KernelNs}
 	return out
 }

@@ -142,15 +142,12 @@ func (s *Server) swarmJoin(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
-	switch {
-	case len(in.RemoteAddrs) == 0:
+	if len(in.RemoteAddrs) == 0 {
 		return status(http.StatusBadRequest, "at least 1 RemoteAddr is required to join")
-	case in.Availability != "" && in.Availability != swarm.NodeAvailabilityActive:
-		return status(http.StatusNotImplemented, "joining with an availability is not supported: join, then change it with 'docker node update'")
 	}
 	var errs []error
 	for _, remote := range in.RemoteAddrs {
-		req := &shoalv1.JoinRequest{Remote: remote, Token: in.JoinToken, DataPathAddr: in.DataPathAddr}
+		req := &shoalv1.JoinRequest{Remote: remote, Token: in.JoinToken, DataPathAddr: in.DataPathAddr, Availability: string(in.Availability)}
 		req.AdvertiseAddr, req.ListenAddr, req.ControlPort = controlAddrs(in.AdvertiseAddr, in.ListenAddr)
 		_, err := s.c.Local.Join(r.Context(), connect.NewRequest(req))
 		if err == nil {

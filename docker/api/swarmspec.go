@@ -46,6 +46,7 @@ func (s *Server) withSettings(ctx context.Context, m *shoalv1.InfoResponse, out 
 	c, set := resp.Msg.GetCluster(), resp.Msg.GetSettings()
 	_ = json.Unmarshal([]byte(set.GetDocker()), &out.Spec) // it is empty until a client has posted settings
 	out.Spec.Orchestration.TaskHistoryRetentionLimit = new(set.GetTaskHistory())
+	out.Spec.Raft.SnapshotInterval = cmp.Or(set.GetSnapshotEntries(), out.Spec.Raft.SnapshotInterval)
 	out.Version.Index = set.GetVersion()
 	out.SubnetSize, out.DataPathPort = uint32(c.GetSubnetSize()), uint32(c.GetDataPathPort())
 	if set.GetUpdatedMs() > 0 {
@@ -162,9 +163,6 @@ func (s *Server) swarmUpdate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if lock := in.EncryptionConfig.AutoLockManagers; lock != nil && *lock != was.Spec.EncryptionConfig.AutoLockManagers {
-		return status(http.StatusNotImplemented, "changing --autolock is not supported: it can only be set by 'init'")
-	}
 	want := mergedSpec(was.Spec, in.Spec)
 	if was.Version.Index > 0 { // the managers can keep settings
 		err = s.storeSpec(ctx, want, version)
@@ -174,6 +172,11 @@ func (s *Server) swarmUpdate(w http.ResponseWriter, r *http.Request) error {
 	}
 	if err == nil {
 		err = s.rotate(r, want.CAConfig.ForceRotate != was.Spec.CAConfig.ForceRotate)
+	}
+	if lock := in.EncryptionConfig.AutoLockManagers; err == nil && lock != nil && *lock != was.Spec.EncryptionConfig.AutoLockManagers {
+		if _, err = s.c.Control.SetAutolock(ctx, connect.NewRequest(&shoalv1.SetAutolockRequest{On: *lock})); err == nil {
+			_, err = s.c.AwaitAutolock(ctx)
+		}
 	}
 	if err == nil {
 		w.WriteHeader(http.StatusOK)

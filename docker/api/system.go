@@ -204,6 +204,11 @@ func (s *Server) systemInfo(w http.ResponseWriter, r *http.Request) error {
 			}
 		}
 	}
+	if out.Swarm.RemoteManagers == nil {
+		for _, n := range m.GetManagers() {
+			out.Swarm.RemoteManagers = append(out.Swarm.RemoteManagers, swarm.Peer{NodeID: n.Id, Addr: hostPort(n)})
+		}
+	}
 	return ok(w, out)
 }
 

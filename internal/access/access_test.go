@@ -124,11 +124,12 @@ func TestHide(t *testing.T) {
 
 func TestImageNames(t *testing.T) {
 	r := &shoalv1.ImageRights{
-		Stacks: []string{"shop"}, OtherStacks: []string{"shop-admin", "blog"}, Granted: []string{"tools/*"},
-		InUse: []string{"docker.io/shop/base:1"},
+		Stacks: []string{"shop", "pr-*"}, OtherStacks: []string{"shop-admin", "blog", "shop-qa-*"}, Granted: []string{"tools/*"},
+		InUse: []string{"docker.io/shop/base:1", "docker.io/tools/base:1"},
 	}
 	for name, want := range map[string]bool{
 		"shop": true, "shop/web:1": true, "shop-web": true, "example.com/shop/web": true, "tools/psql:16": true,
+		"pr-12/web": true, "pr-12-web": true, "shop-qa-1/web": false, "tools/base:1": false,
 		"nginx": false, "shopping": false, "shop-admin/web": false, "blog/shop": false, "shop/base:1": false,
 		"example.com/blog/shop/web": false, "shop/web@sha256:" + strings.Repeat("0", 64): false, "": false,
 	} {

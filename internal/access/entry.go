@@ -139,6 +139,10 @@ func detailOf(request any) string {
 		return r.GetSpec().GetContainer().GetImage()
 	case *shoalv1.ImageTagRequest:
 		return r.Name
+	case *shoalv1.SetAutolockRequest:
+		return fmt.Sprint("autolock=", r.On)
+	case *shoalv1.AdoptRequest:
+		return fmt.Sprintf("with %d containers and %d networks", len(r.Tasks), len(r.Networks))
 	case *shoalv1.KillRequest:
 		return r.Signal
 	case *shoalv1.AcceptInvitationRequest:
@@ -146,11 +150,22 @@ func detailOf(request any) string {
 	case *shoalv1.UpdateNodeRequest:
 		return strings.TrimSpace(r.GetRole() + " " + r.GetAvailability())
 	case *shoalv1.CreateUserRequest:
-		return rightsOf(r.GetUser())
+		text := rightsOf(r.GetUser()) + quotaOf(r.GetUser().GetQuota())
+		if r.Credential != nil {
+			text += " credential"
+		}
+		return text
 	case *shoalv1.UpdateUserRequest:
 		text := rightsOf(r.GetUser())
 		if r.Invite {
 			text += " invitation"
+		}
+		if r.Credential != nil {
+			text += " credential"
+		}
+		text += quotaOf(r.SetQuota)
+		if len(r.RemoveQuota) > 0 {
+			text += " removed quotas: " + strings.Join(r.RemoveQuota, ",")
 		}
 		if len(r.RemoveKeys) > 0 {
 			text += " removed keys: " + strings.Join(r.RemoveKeys, ",")
@@ -162,6 +177,15 @@ func detailOf(request any) string {
 
 func rightsOf(u *shoalv1.User) string {
 	return strings.TrimSpace(u.GetRole() + " " + strings.Join(u.GetStacks(), ",") + " " + strings.Join(u.GetGrants(), " "))
+}
+
+func quotaOf(q spec.Quota) (text string) {
+	for _, kind := range spec.QuotaKinds() {
+		if _, has := q[kind]; has {
+			text += " " + kind + "=" + q.Amount(kind)
+		}
+	}
+	return text
 }
 
 // Outcome returns the result and the reason of an entry whose call ended with err. Only refusals keep their text,

@@ -86,7 +86,7 @@ var specFields = map[protoreflect.Name]map[Field]string{
 	"Owner":        {{Admin, Viewable}: "kind id netns"},
 	"CreateNetworkRequest": {
 		{Checked, Viewable}: "name driver labels subnets id",
-		{Free, Viewable}:    "gateways ip_ranges mtu internal options policy unattachable reserved ipv6",
+		{Free, Viewable}:    "gateways ip_ranges mtu internal options policy unattachable reserved ipv6 ipam_options",
 		{Admin, Viewable}:   "node",
 	},
 }

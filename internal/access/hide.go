@@ -2,7 +2,6 @@ package access
 
 import (
 	"encoding/json"
-	"maps"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -56,9 +55,6 @@ func hide(m protoreflect.Message, see See, own func(proto.Message) bool) {
 		hideQuoted(v.Attributes)
 	case *shoalv1.Cause:
 		delete(v.Args, cause.Output)
-		if detail := v.Args[cause.Detail]; oldtext.WithoutOutput(detail) != detail {
-			v.Args = map[string]string{cause.Detail: detail} // the message ends within it
-		}
 		hideQuoted(v.Args)
 	case *shoalv1.ImageInspectResponse:
 		v.Config = hideImage(v.Config)
@@ -75,37 +71,41 @@ func withoutValues(env []string) (out []string) {
 	return out
 }
 
-// hideByCause applies hideOutput to the messages that have a task's cause.
+// hideByCause leaves only the public part of a task's cause, in the messages that have or quote one.
 func hideByCause(m proto.Message) {
 	switch v := m.(type) {
 	case *shoalv1.TaskStatus:
-		v.Message = hideOutput(v.Message, v.Cause)
+		v.Message, v.Cause = public(v.Message, v.Cause)
 	case *shoalv1.UpdateStatus:
-		v.Message = hideOutput(v.Message, v.Cause)
+		if v.Cause != nil { // else it quotes no task
+			v.Message, v.Cause = public(v.Message, v.Cause)
+		}
 	case *shoalv1.LocalTask:
-		v.Error = hideOutput(v.Error, v.Cause)
+		v.Error, v.Cause = public(v.Error, v.Cause)
 	case *shoalv1.Event:
-		if message, ok := v.Attributes["message"]; ok {
-			v.Attributes["message"] = hideOutput(message, v.Cause)
+		if message, ok := v.Attributes["message"]; ok && (v.Type == "task" || v.Cause != nil) {
+			v.Attributes["message"], v.Cause = public(message, v.Cause)
 		}
 	}
 }
 
-// hideOutput removes the output of a health check, which counts as a log, from a cause and from the message that
-// quotes it. The message ends where the output began, so the arguments of its rest go, too.
-func hideOutput(message string, c *shoalv1.Cause) string {
-	if c.GetArgs()[cause.Output] == "" {
-		return message
+// public returns the public part of a cause, and a message that quotes no more than that.
+func public(message string, wire *shoalv1.Cause) (string, *shoalv1.Cause) {
+	known := api.ToCause(wire)
+	whole, part := oldtext.Task(known, message), oldtext.Public(known, message)
+	if part == whole {
+		return message, wire
 	}
-	whole := cause.Outcome(api.ToCause(c))
-	maps.DeleteFunc(c.Args, func(name, _ string) bool { return name != cause.ExitCode })
-	if before, _, found := strings.Cut(message, whole); found && whole != "" {
-		return before + cause.Outcome(api.ToCause(c))
+	if wire != nil {
+		wire = api.Cause(part)
 	}
-	return cause.Text(api.ToCause(c)) // a node with other words has made the message
+	if before, _, found := strings.Cut(message, cause.Text(whole)); found {
+		return before + cause.Text(part), wire
+	}
+	return cause.Text(part), wire // a node with other words has made the message
 }
 
-// hideQuoted removes the output of health checks from texts that come without their cause.
+// hideQuoted removes the output of health checks from texts of older versions, which come without their cause.
 func hideQuoted(texts map[string]string) {
 	for key, text := range texts {
 		texts[key] = oldtext.WithoutOutput(text)

@@ -10,9 +10,32 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// MayName returns an error unless a user may give a name to an image, or take it away. The name must be in the
-// namespace of one of the user's stacks: else the next task of an admin might run the user's image.
+// MayName returns an error unless a user may give a name to an image. No grant allows a name that others run: their
+// next task would run the user's image.
 func MayName(r *shoalv1.ImageRights, image string) error {
+	if err := MayUseImage(r, image); err != nil {
+		return err
+	}
+	if ref, _ := reference.ParseDockerRef(image); slices.Contains(r.GetInUse(), ref.String()) {
+		return Refusal("image %s is used by a service or task that you may not change: choose another tag",
+			reference.FamiliarString(ref))
+	}
+	return nil
+}
+
+// MayRemoveImage is MayName for taking a name away. No grant allows that for the image of another stack.
+func MayRemoveImage(r *shoalv1.ImageRights, image string) error {
+	if err := MayName(r, image); err != nil {
+		return err
+	}
+	if other := otherOwner(r, image); other != "" {
+		return Refusal("image %s belongs to stack %s: only its owner may remove it", image, other)
+	}
+	return nil
+}
+
+// MayUseImage returns an error unless an image is named after one of a user's stacks, or granted.
+func MayUseImage(r *shoalv1.ImageRights, image string) error {
 	ref, err := reference.ParseDockerRef(image)
 	if err != nil {
 		return Refusal("image %.100q: only admins may name an image by anything but its name and tag", image)
@@ -27,27 +50,31 @@ func MayName(r *shoalv1.ImageRights, image string) error {
 	}) {
 		return nil
 	}
-	path := strings.TrimPrefix(reference.Path(ref), "library/")
-	own, hint := longestOwner(path, r.GetStacks()), "an admin can grant image="+reference.FamiliarName(ref)
-	switch other := longestOwner(path, r.GetOtherStacks()); {
-	case other != "" && len(other) >= len(own):
+	hint := "an admin can grant image=" + reference.FamiliarName(ref)
+	if other := otherOwner(r, image); other != "" {
 		return Refusal("image %s belongs to stack %s: %s", name, other, hint)
-	case own == "":
+	}
+	if ImageStack(image, r.GetStacks()) == "" {
 		return Refusal("image %s is not named after one of your stacks (%s): name it STACK/NAME or STACK-NAME, or %s",
 			name, strings.Join(r.GetStacks(), ", "), hint)
-	case slices.Contains(r.GetInUse(), ref.String()):
-		return Refusal("image %s is used outside of your stacks: choose another tag, or %s", name, hint)
 	}
 	return nil
 }
 
-// longestOwner returns the longest of some stacks whose name begins a repository's path, or "".
-func longestOwner(path string, stacks []string) (owner string) {
-	for _, stack := range stacks {
-		rest, ok := strings.CutPrefix(path, strings.ToLower(stack))
-		if ok && (rest == "" || strings.ContainsAny(rest[:1], "/_-")) && len(stack) > len(owner) {
-			owner = stack
-		}
+// otherOwner returns the stack of somebody else that an image belongs to, or "".
+func otherOwner(r *shoalv1.ImageRights, image string) string {
+	other := ImageStack(image, r.GetOtherStacks())
+	if len(other) < len(ImageStack(image, r.GetStacks())) || (spec.User{Stacks: r.GetStacks()}).Deploys(other) {
+		return ""
 	}
-	return owner
+	return other
+}
+
+// ImageStack returns the one of some stacks that an image is named after, or "".
+func ImageStack(image string, stacks []string) string {
+	ref, err := reference.ParseDockerRef(image)
+	if err != nil {
+		return ""
+	}
+	return spec.StackOfName(strings.TrimPrefix(reference.Path(ref), "library/")+"/", "/_-", stacks)
 }

@@ -76,6 +76,7 @@ var table = map[string]Call{
 	"Control/RotateToken":      {Managers, normal, admin, "token rotate", Audited},
 	"Control/RotateCA":         {Managers, normal, admin, "ca rotate", Audited},
 	"Control/RotateEncryption": {Managers, normal, admin, "network rotate-keys", Audited},
+	"Control/SetAutolock":      {Managers, normal, admin, "cluster update", Audited},
 	"Control/UnlockKey":        {Managers, normal, admin, "unlock-key", Audited},
 	"Control/SaveSnapshot":     {Managers, normal, admin, "snapshot save", Audited | NodeRetries},
 	"Control/CreateUser":       {Managers, normal, admin, "user create", Audited},
@@ -84,6 +85,7 @@ var table = map[string]Call{
 	"Control/ListUsers":        {Managers, normal, admin, "user ls", ClientRetries | NodeRetries},
 
 	"Control/AcceptInvitation": {Joiners, small, nobody, "login", Audited | NodeRetries},
+	"Control/Adopt":            {Self, unlimited, nobody, "node join", Audited},
 	"Control/JoinNode":         {Joiners, small, nobody, "node join", Audited | Tolerant},
 	"Control/LeaveNode":        {Self, normal, nobody, "node leave", Audited | Tolerant},
 	"Control/ChangeOwnTask":    {Self, normal, nobody, "task change", Audited},

@@ -16,6 +16,7 @@ const (
 	NotListening  = "not-listening"   // the program has closed its ports
 	Idle          = "idle"            // it has never listened
 	NeverStarted  = "never-started"
+	Progress      = "progress"       // Detail: a step of its life, in Shoal's own words
 	NodeDown      = "node-down"      // Node
 	NoNode        = "no-node"        // Detail, Choices
 	WaitsForData  = "waits-for-data" // Detail, Choices

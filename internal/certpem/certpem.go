@@ -8,10 +8,12 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/textfile"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -24,8 +26,14 @@ func Leaf(chain []byte) (*x509.Certificate, error) {
 	return x509.ParseCertificate(block.Bytes)
 }
 
+var indentation = regexp.MustCompile(`(?m)^[ \t]+`)
+
 // Split separates the chain and the key of a PEM file, without checking them.
 func Split(data []byte) spec.Certificate {
+	if text, err := textfile.Decode("", data); err == nil {
+		data = []byte(text)
+	}
+	data = indentation.ReplaceAll(data, nil)
 	// Files that were joined with cat may have a BOM in the middle, or lack the line end between them.
 	data = bytes.ReplaceAll(data, []byte("\ufeff"), nil)
 	data = bytes.ReplaceAll(data, []byte("-----BEGIN "), []byte("\n-----BEGIN "))
@@ -72,6 +80,18 @@ func Check(c spec.Certificate, now time.Time) error {
 		return fmt.Errorf("its certificate is for %s, and not for %s", spec.Few(pair.Leaf.DNSNames), host)
 	}
 	return nil
+}
+
+// ChainWarning returns a warning if a PEM file has a key and a certificate, but not the one that signed that; or "".
+func ChainWarning(data []byte) string {
+	c := Split(data)
+	leaf, err := Leaf(c.Chain)
+	if err != nil || len(c.Key) == 0 || len(leaf.DNSNames) == 0 || bytes.Count(c.Chain, []byte("-----BEGIN ")) > 1 ||
+		bytes.Equal(leaf.RawIssuer, leaf.RawSubject) {
+		return ""
+	}
+	return fmt.Sprintf("it lacks the certificate of its issuer %q, so only clients that have that one accept it: "+
+		"append the issuer's chain", leaf.Issuer.CommonName)
 }
 
 // Covers reports whether a certificate is valid for all names that a route's host stands for.

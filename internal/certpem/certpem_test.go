@@ -2,6 +2,11 @@ package certpem
 
 import (
 	"bytes"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +22,8 @@ func TestCheck(t *testing.T) {
 		{"plain", chain + string(other.Chain) + key, "shop.org", ""},
 		{"key first", key + chain, "a.shop.org", ""},
 		{"from Windows", strings.ReplaceAll("\ufeff"+chain+"\ufeff"+key, "\n", "\r\n"), "*.shop.org", ""},
+		{"indented", "  " + strings.ReplaceAll(chain+key, "\n", "\n  "), "shop.org", ""},
+		{"UTF-16", "\xff\xfe" + strings.Join(strings.Split(chain+key, ""), "\x00") + "\x00", "shop.org", ""},
 		{"no line end", strings.TrimSpace(chain) + key, "shop.org", ""},
 		{"with text", "Bag Attributes\n" + chain + "subject=x\n" + key, "shop.org", ""},
 		{"two labels", chain + key, "a.b.shop.org", "and not for a.b.shop.org"},
@@ -52,4 +59,25 @@ func FuzzSplit(f *testing.F) {
 			t.Errorf("an accepted chain is unusable or has a key: %v", err)
 		}
 	})
+}
+
+func TestChainWarning(t *testing.T) {
+	ca := certpemtest.Valid("ca.org")
+	signer, err := tls.X509KeyPair(ca.Chain, ca.Key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{Subject: pkix.Name{CommonName: "leaf"}, DNSNames: []string{"shop.org"}},
+		signer.Leaf, signer.Leaf.PublicKey, signer.PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	leaf := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+	for file, warns := range map[string]bool{
+		leaf + string(ca.Key): true, leaf + certpemtest.File(ca): false, certpemtest.File(ca): false, leaf: false, "password": false,
+	} {
+		if got := ChainWarning([]byte(file)); (got != "") != warns {
+			t.Errorf("%s gets the warning %q", file, got)
+		}
+	}
 }

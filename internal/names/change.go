@@ -40,6 +40,7 @@ type (
 		ID, Name string
 		VIPs     []spec.VIPs
 		Networks []spec.NetworkAttachment
+		Names    spec.NameScope `json:",omitzero"`
 	}
 	endpoint struct {
 		spec.Endpoint
@@ -47,7 +48,9 @@ type (
 	}
 )
 
-func serviceOf(s *spec.Service) service { return service{s.ID, s.Spec.Name, s.VIPs, s.Spec.Networks} }
+func serviceOf(s *spec.Service) service {
+	return service{s.ID, s.Spec.Name, s.VIPs, s.Spec.Networks, s.Names}
+}
 
 // mapped returns a list that is never nil.
 func mapped[From, To any](list []From, convert func(*From) To) []To {
@@ -151,7 +154,7 @@ func (t *Table) Apply(c *Change, zone *dns.Zone) *dns.Zone {
 	t.nodes = merged(t.nodes, c.Nodes, c.Partial, func(n *node) spec.Node { return spec.Node{ID: n.ID, Name: n.Name} },
 		func(n spec.Node) string { return n.ID })
 	v.Catalog = v.Catalog.Edit(mapped(c.Services, func(s *service) *spec.Service {
-		return &spec.Service{ID: s.ID, VIPs: s.VIPs, Spec: spec.ServiceSpec{Name: s.Name, Networks: s.Networks}}
+		return &spec.Service{ID: s.ID, VIPs: s.VIPs, Names: s.Names, Spec: spec.ServiceSpec{Name: s.Name, Networks: s.Networks}}
 	}), c.RemovedServices)
 	located := func(e *endpoint) *spec.Endpoint {
 		out := e.Endpoint

@@ -18,6 +18,7 @@ import (
 // Task is a [dns.Asker] as a plain value.
 type Task struct {
 	ID        string            `json:"id"`
+	Service   string            `json:"service,omitempty"`
 	Networks  []string          `json:"networks,omitempty"`
 	NoForward bool              `json:"no_forward,omitempty"`
 	IPv6      bool              `json:"ipv6,omitempty"`
@@ -54,8 +55,8 @@ func NewHost(cfg dns.Config, docker func(Task) netip.AddrPort) *Host {
 }
 
 func (h *Host) askerOf(t Task) *dns.Asker {
-	a := &dns.Asker{Task: t.ID, Networks: t.Networks, NoForward: t.NoForward, IPv6: t.IPv6, Upstreams: t.Upstreams,
-		Netns: t.Netns, Links: t.Links, Host: t.Host, NDots: t.NDots}
+	a := &dns.Asker{Task: t.ID, Service: t.Service, Networks: t.Networks, NoForward: t.NoForward, IPv6: t.IPv6,
+		Upstreams: t.Upstreams, Netns: t.Netns, Links: t.Links, Host: t.Host, NDots: t.NDots}
 	if t.Docker && h.docker != nil {
 		a.Beside = func() netip.AddrPort { return h.docker(t) }
 	}

@@ -307,13 +307,19 @@ func vacate() error {
 const reaped = 5 * time.Second
 
 // Remove removes a group in which nothing runs any more: for what is just ending it
-// waits. Absence is no error.
+// waits. Absence is no error. The groups that a privileged task has made in it go too.
 func Remove(path string) error {
 	if !strings.HasPrefix(path, Root+"/") {
 		return fmt.Errorf("control group %q does not belong to Shoal", path)
 	}
+	return remove(path, time.Now().Add(reaped))
+}
+
+func remove(path string, limit time.Time) error {
 	var errs []error
-	limit := time.Now().Add(reaped)
+	for _, name := range List(path) {
+		errs = append(errs, remove(path+"/"+name, limit))
+	}
 	for _, d := range dirs(path) {
 		// What was in it may not be reaped yet: rmdir(2), EBUSY.
 		err := os.Remove(d)
@@ -331,15 +337,11 @@ func Remove(path string) error {
 // Clear removes the groups below a parent in which nothing runs, the parent and,
 // when no other is in it, Root.
 func Clear(parent string) error {
-	var errs []error
-	for _, name := range List(parent) {
-		errs = append(errs, Remove(parent+"/"+name))
-	}
-	errs = append(errs, Remove(parent))
+	err := Remove(parent)
 	for _, d := range dirs(Root) {
 		_ = os.Remove(d) // another instance's parent may be in it
 	}
-	return errors.Join(errs...)
+	return err
 }
 
 // dirs are the directories of a group, one for each hierarchy.
@@ -398,6 +400,9 @@ func Read(path string) (runtime.Usage, error) {
 			return u, err
 		}
 		u.CPU = time.Duration(keyed(d, "cpu.stat", "usage_usec")) * time.Microsecond
+		u.User = time.Duration(keyed(d, "cpu.stat", "user_usec")) * time.Microsecond
+		u.Kernel = time.Duration(keyed(d, "cpu.stat", "system_usec")) * time.Microsecond
+		u.MemoryStat = read(d, "memory.stat")
 		u.Memory = sub(number(d, "memory.current"), keyed(d, "memory.stat", "inactive_file"))
 		u.MemoryLimit = number(d, "memory.max")
 		u.Pids, u.PidsLimit = number(d, "pids.current"), number(d, "pids.max")
@@ -422,7 +427,11 @@ func Read(path string) (runtime.Usage, error) {
 		if err1 != nil && err2 != nil {
 			return u, err1
 		}
-		u.CPU = time.Duration(number(filepath.Join(mountpoint, "cpuacct", path), "cpuacct.usage"))
+		const tick = time.Second / 100 // USER_HZ
+		cpu := filepath.Join(mountpoint, "cpuacct", path)
+		u.CPU = time.Duration(number(cpu, "cpuacct.usage"))
+		u.User, u.Kernel = time.Duration(keyed(cpu, "cpuacct.stat", "user"))*tick, time.Duration(keyed(cpu, "cpuacct.stat", "system"))*tick
+		u.MemoryStat = read(mem, "memory.stat")
 		u.Memory = sub(number(mem, "memory.usage_in_bytes"), keyed(mem, "memory.stat", "total_inactive_file"))
 		if u.MemoryLimit = number(mem, "memory.limit_in_bytes"); u.MemoryLimit >= 1<<60 { // PAGE_COUNTER_MAX: none
 			u.MemoryLimit = 0

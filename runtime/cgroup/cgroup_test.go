@@ -125,3 +125,17 @@ func TestGroup(t *testing.T) {
 	}
 	empty() // what the shell left
 }
+
+// BuildKit and Docker in a container make groups of their own.
+func TestClearRemovesNestedGroups(t *testing.T) {
+	if os.Getuid() != 0 || Supported().Version == 0 {
+		t.Skip("needs root, and control groups: " + Supported().String())
+	}
+	parent := Root + "/test-" + spec.NewID()
+	if err := os.MkdirAll(dirs(parent + "/task/buildkit/step")[0], 0o750); err != nil {
+		t.Fatal(err)
+	}
+	if err := Clear(parent); err != nil || List(parent) != nil {
+		t.Errorf("left behind %v: %v", List(parent), err)
+	}
+}

@@ -63,6 +63,9 @@ func (e *Executor) Files(ctx context.Context, b runtime.Box, do func(ctx context
 		done, err := mountBelow(root, over)
 		if did = err; did == nil {
 			_ = makePlace(root, b.Spec.Dir, true) // as the start does, which reports a failure
+			for _, name := range []string{"resolv.conf", "hosts", "hostname"} {
+				_ = makePlace(root, "/etc/"+name, false) // the same
+			}
 			did = do(ctx, root)
 		}
 		return mount.UnmountMounts(done, root, 0)

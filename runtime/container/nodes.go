@@ -467,7 +467,7 @@ func (e *Executor) FetchImage(ctx context.Context, image string, from runtime.Im
 		got := &transfer{}
 		c, ctx, err := e.conn(ctx)
 		if err == nil {
-			err = telling(ctx, got, func(s string) { say(cause.Otherf("loading %s%s", shown(image), s)) }, func() error {
+			err = telling(ctx, got, func(s string) { say(cause.Progressf("loading %s%s", shown(image), s)) }, func() error {
 				l := newLoan(nodes, from, got, patience{stall: e.cfg.Pull.Stall, inVain: time.Duration(len(from.Nodes)) * e.cfg.Pull.Stall})
 				top, err := l.fill(ctx, c.ContentStore())
 				if errors.Is(err, errNoNode) {

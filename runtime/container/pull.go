@@ -231,7 +231,7 @@ func (e *Executor) pull(ctx context.Context, q pulling, progress func(string)) (
 			}
 			done(err != nil)
 		}()
-		tell := func(s string) { say(cause.Otherf("pulling %s%s", shown(q.image), s)) }
+		tell := func(s string) { say(cause.Progressf("pulling %s%s", shown(q.image), s)) }
 		for try := 1; ; try++ {
 			before := got.have()
 			err := e.pullOnce(ctx, q, got, tell)
@@ -433,9 +433,9 @@ func explainPull(image string, err error) error {
 	case says(err, noPlatform...):
 		return fmt.Errorf("image %s has no variant for this node's platform %s", image, Platform())
 	case refused(err):
-		return fmt.Errorf("image %s: registry %s refused it without a valid login: run 'shoal login %s' and give --with-registry-auth", image, host, host)
+		return cause.Errorf(cause.NoImage, "image %s: registry %s refused it without a valid login: run 'shoal login %s' and give --with-registry-auth", image, host, host)
 	case notThere(err):
-		return fmt.Errorf("image %s is not in registry %s: check its name and tag, or load it with 'shoal image load --all-nodes'", image, host)
+		return cause.Errorf(cause.NoImage, "image %s is not in registry %s: check its name and tag, or load it with 'shoal image load --all-nodes'", image, host)
 	case errors.Is(err, errStalled), errors.Is(err, errUnreached), errors.Is(err, context.DeadlineExceeded), says(err, "timeout awaiting response headers", "TLS handshake timeout", "i/o timeout"):
 		return fmt.Errorf("image %s: registry %s timed out: check that it runs and that this node can reach it: %w", image, host, err)
 	case says(err, untrusted...):

@@ -3,6 +3,7 @@ package container
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -51,6 +52,8 @@ func (e *Executor) specOpts(b runtime.Box, img client.Image, mounts []specs.Moun
 	}
 	if b.Network() != "" {
 		opts = append(opts, oci.WithLinuxNamespace(specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: spec.NetnsDir + "/" + b.Network()}))
+	} else if own := spec.NetnsDir + "/" + e.cfg.Instance; isOwnNetns(own) { // a lab's node, whose containerd is outside
+		opts = append(opts, oci.WithLinuxNamespace(specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: own}))
 	} else {
 		opts = append(opts, oci.WithHostNamespace(specs.NetworkNamespace))
 	}
@@ -115,4 +118,11 @@ func withSysctls(t spec.TaskSpec, own bool) oci.SpecOpts {
 		}
 		return nil
 	}
+}
+
+// isOwnNetns reports whether a file stands for the network namespace of the caller.
+func isOwnNetns(path string) bool {
+	named, err := os.Stat(path)
+	own, other := os.Stat("/proc/thread-self/ns/net")
+	return err == nil && other == nil && os.SameFile(named, own)
 }

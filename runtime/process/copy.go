@@ -18,6 +18,7 @@ import (
 	"syscall"
 
 	"github.com/moby/go-archive"
+	"github.com/moby/sys/user"
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/cause"
@@ -37,6 +38,7 @@ type copyArgs struct {
 	In     bool                `json:"in,omitempty"`
 	Source *runtime.CopySource `json:"source,omitempty"`
 	Owners bool                `json:"owners,omitempty"`
+	User   string              `json:"user,omitempty"`
 	Whole  bool                `json:"whole,omitempty"`
 }
 
@@ -89,7 +91,7 @@ func (r *Runtime) copyEnded(ctx context.Context, id string, s runtime.CopySpec) 
 
 // copyBelow copies from or to what is below root.
 func (r *Runtime) copyBelow(ctx context.Context, root *os.File, s runtime.CopySpec) error {
-	args, err := json.Marshal(copyArgs{Path: s.Path, Follow: s.Follow, In: s.In != nil, Source: s.Source, Owners: s.Owners, Whole: s.Whole})
+	args, err := json.Marshal(copyArgs{Path: s.Path, Follow: s.Follow, In: s.In != nil, Source: s.Source, Owners: s.Owners, User: s.User, Whole: s.Whole})
 	if err != nil {
 		return err
 	}
@@ -221,6 +223,13 @@ func copyFiles(in io.Reader, out io.Writer) error {
 	defer done()
 	if err := errors.Join(unix.Fchdir(4), unix.Chroot("."), unix.Chdir("/"), unix.Close(4)); err != nil {
 		return fmt.Errorf("open the root directory of the task: %w", err)
+	}
+	if a.User != "" {
+		u, err := user.GetExecUserPath(a.User, nil, "/etc/passwd", "/etc/group")
+		if err != nil {
+			return fmt.Errorf("user %s of the task: %w", a.User, err)
+		}
+		o.ChownOpts = &archive.ChownOpts{UID: u.Uid, GID: u.Gid}
 	}
 	unix.Umask(0) // modes are those of the archive
 	path := archive.PreserveTrailingDotOrSeparator(filepath.Join("/", a.Path), a.Path)

@@ -20,7 +20,8 @@ func TestMountOptions(t *testing.T) {
 		{"", "", nil},
 		{"rw", "rw", []string{"rw"}},
 		{",rw,,noatime,", "rw,noatime", []string{"rw", "noatime"}},
-		{"username=u,password=a,rw", "username=u,password=…,rw", []string{"username=u", "password=a", "rw"}},
+		{"username=u,password=a,rw", "username=…,password=…,rw", []string{"username=u", "password=a", "rw"}},
+		{"name=admin,secret=KEY,addr=192.0.2.1", "name=…,secret=…,addr=192.0.2.1", []string{"name=admin", "secret=KEY", "addr=192.0.2.1"}},
 		{"password=a,,b,rw", "password=…,rw", []string{"password=a,,b", "rw"}},
 		{"pass=a,,,,b,,", "pass=…", []string{"pass=a,,,,b,,"}},
 		{"PASSWORD=,,a", "PASSWORD=…", []string{"PASSWORD=,,a"}},
@@ -28,7 +29,7 @@ func TestMountOptions(t *testing.T) {
 		if got := mountOptions(c.o); !slices.Equal(got, c.want) {
 			t.Errorf("%q: %q, want %q", c.o, got, c.want)
 		}
-		if got := hidePassword(c.o); got != c.hidden {
+		if got := hideValues(c.o); got != c.hidden {
 			t.Errorf("%q is shown as %q, want %q", c.o, got, c.hidden)
 		}
 	}

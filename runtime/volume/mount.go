@@ -80,7 +80,7 @@ func (s *Store) mount(ctx context.Context, v Volume) error {
 	}
 	kind, device := v.Options["type"], v.Options["device"]
 	fail := func(err error) error {
-		return fmt.Errorf("volume %s: mount %s (type %s, options %q): %w%s", v.Name, device, kind, hidePassword(v.Options["o"]), err, hint(kind, err))
+		return fmt.Errorf("volume %s: mount %s (type %s, options %q): %w%s", v.Name, device, kind, hideValues(v.Options["o"]), err, hint(kind, err))
 	}
 	var opts []string
 	for _, o := range mountOptions(v.Options["o"]) {

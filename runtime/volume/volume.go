@@ -190,23 +190,26 @@ func (s *Store) make(name string, record []byte) error {
 	return durable.SyncDir(s.Dir)
 }
 
-// optionText writes options as they are typed; passwords are left out.
+// optionText writes options as they are typed, without the values that could be secret.
 func optionText(opts map[string]string) string {
 	if len(opts) == 0 {
 		return "none"
 	}
 	var out []string
 	for _, k := range slices.Sorted(maps.Keys(opts)) {
-		out = append(out, k+"="+hidePassword(opts[k]))
+		out = append(out, k+"="+hideValues(opts[k]))
 	}
 	return strings.Join(out, " ")
 }
 
-func hidePassword(o string) string {
+// plainOptions are the options of mounts whose values are no secrets.
+var plainOptions = strings.Fields("addr vers nfsvers port proto sec uid gid size mode file_mode dir_mode timeo retrans")
+
+// hideValues returns the options of a mount with the values of only the plainOptions. Guests of a volume get the text.
+func hideValues(o string) string {
 	parts := mountOptions(o)
 	for i, p := range parts {
-		if isPassword(p) {
-			k, _, _ := strings.Cut(p, "=")
+		if k, _, has := strings.Cut(p, "="); has && !slices.Contains(plainOptions, strings.ToLower(k)) {
 			parts[i] = k + "=…"
 		}
 	}

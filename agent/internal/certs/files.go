@@ -111,3 +111,11 @@ func (f *files) write(host string, c spec.Certificate) error {
 	}
 	return durable.WriteFile(path, data)
 }
+
+// RemoveUnused removes the copy from the place that Dir doesn't name. The next answer of the leader is saved in the other.
+func RemoveUnused(dataDir, volatileDir string) error {
+	if Dir(dataDir, volatileDir) == below(dataDir) {
+		return os.RemoveAll(below(volatileDir))
+	}
+	return os.RemoveAll(below(dataDir))
+}

@@ -142,7 +142,7 @@ func (s *Status) Text() (text string, ok bool) {
 func (s *Status) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	text, ok := s.Text()
 	switch {
-	case !ok && s.cfg.Keys().On():
+	case !ok && s.cfg.Keys().On() && needed(n):
 		r.Add("encryption", doctor.Warn(text, ""))
 		return
 	case s.cfg.Unheard == nil || !ok:
@@ -170,6 +170,17 @@ func (s *Status) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	r.Add("encryption", doctor.Error(fmt.Sprintf("no answer by WireGuard from %s, so traffic on encrypted networks to there is lost", strings.Join(silent, ", ")),
 		fmt.Sprintf("open UDP ports %d and %d only between the nodes, in both directions, in the firewalls of the nodes and of the network", s.cfg.EncryptionPort, s.cfg.EncryptionPort+1)).
 		Because(cause.TunnelsSilent, cause.Nodes, cause.List(silent...)))
+}
+
+// needed reports whether the cluster may have an encrypted network. Its keys outlast the last one.
+func needed(n *doctor.Node) bool {
+	if n.Cluster == nil {
+		return true
+	}
+	if c := n.Cluster(); c.HasAll {
+		return slices.ContainsFunc(c.Networks, (*shoalv1.Network).GetEncrypted)
+	}
+	return n.Self.Cluster.Encrypt // the managers' doctor and the services' tasks tell of the others
 }
 
 // Observed wakes the reports when the node has other keys: nobody can send to it before the

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -39,6 +40,14 @@ func (g *Gate) Authority() (*peer.Root, error) {
 		return m.Authority()
 	}
 	return nil, errors.New("this node runs no manager now")
+}
+
+// OuterAddrs returns further addresses for the certificate that the docker command gets.
+func (g *Gate) OuterAddrs() []netip.Addr {
+	if m := g.cfg.Manager(); m != nil {
+		return m.OuterAddrs()
+	}
+	return nil
 }
 
 // ServeHTTP implements peer.UserHost.

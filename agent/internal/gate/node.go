@@ -78,13 +78,19 @@ func (c checker) begin(
 		return nil, nil, connect.NewError(connect.CodeOf(err), errors.New(client.Message(err)))
 	}
 	verdict := resp.Msg
-	out.entry.ID = verdict.Entry
+	out.entry.ID, out.entry.Action = verdict.Entry, calls.Of(procedure).Action
 	if verdict.Role != spec.RoleAdmin && calls.Of(procedure).Role == spec.RoleView {
 		own := access.Own(spec.User{}, func(id string) bool { return slices.Contains(verdict.Services, id) })
 		out.hide = func(m proto.Message) { access.Hide(m, access.Viewable, own) }
 	}
 	if verdict.Images != nil {
-		ctx = runtime.CheckNames(ctx, func(name string) error { return access.MayName(verdict.Images, name) })
+		ctx = runtime.CheckNames(ctx, func(name string) error {
+			err := access.MayName(verdict.Images, name)
+			if err != nil {
+				out.about(name)
+			}
+			return err
+		})
 	}
 	// Each user has sessions of their own, which nobody else can signal.
 	switch r := request.(type) {
@@ -146,8 +152,15 @@ func (c *call) sending(m proto.Message) {
 	case *shoalv1.CopyResponse:
 		c.failed = c.failed || r.GetFailed() != ""
 	case *shoalv1.ImageLoadResponse:
-		c.entry.Reason = "loaded " + strings.Join(r.Images, ", ")
+		c.entry.Object, c.entry.Reason = strings.Join(r.Images, " "), "loaded "+strings.Join(r.Images, ", ")
 	}
+}
+
+// about gives the call the object that its request didn't name.
+func (c *call) about(object string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entry.Object = object
 }
 
 func (c *call) end(err error) {

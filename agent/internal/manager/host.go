@@ -40,6 +40,8 @@ type Config struct {
 	NodeName func(id string) string
 	Serve    func(*control.Manager) // gets the manager when it starts, and nil when it stops
 	Changed  func()                 // is called when the managers should get a report
+	// Resealed is called after a change of autolock, for the other files that have keys.
+	Resealed func() error
 	Log      *slog.Logger
 }
 
@@ -50,6 +52,8 @@ type Host struct {
 	wg      sync.WaitGroup
 	current atomic.Pointer[control.Manager] // manager, for callers that must not wait for mu
 
+	replacing sync.Mutex // is held while the store is replaced or removed; it is taken before mu
+
 	mu       sync.Mutex
 	manager  *control.Manager
 	err      error  // see Fault
@@ -58,6 +62,9 @@ type Host struct {
 	remaking bool   // the manager's store is being replaced: none may start
 	stopMgr  context.CancelFunc
 	mgrDone  chan struct{}
+
+	resealErr    error // why the store doesn't follow autolock
+	resealFailed time.Time
 }
 
 // New returns a Host without a manager. What it starts ends with ctx.
@@ -101,6 +108,7 @@ func (h *Host) Start(fresh bool) (*control.Manager, error) {
 			h.cfg.Log.Error("manager stopped", "error", err)
 		}
 	})
+	h.wg.Go(func() { h.followAutolock(ctx, mgr) })
 	h.current.Store(mgr)
 	h.cfg.Serve(mgr)
 	return mgr, nil
@@ -108,6 +116,9 @@ func (h *Host) Start(fresh bool) (*control.Manager, error) {
 
 // managerConfig is what this node's manager is made of. h.mu is held.
 func (h *Host) managerConfig(fresh bool) (control.ManagerConfig, error) {
+	if err := control.FinishLockChange(h.cfg.DataDir); err != nil {
+		return control.ManagerConfig{}, err
+	}
 	if g, err := control.LockGeneration(h.cfg.DataDir); err != nil {
 		return control.ManagerConfig{}, err
 	} else if g > 0 && len(h.sealKey) == 0 {
@@ -121,6 +132,8 @@ func (h *Host) managerConfig(fresh bool) (control.ManagerConfig, error) {
 // Stop makes this node a worker; its raft data go, as it may never vote
 // from them again. The mark that it has voted stays: the leader may count on it still.
 func (h *Host) Stop() error {
+	h.replacing.Lock()
+	defer h.replacing.Unlock()
 	h.end()
 	h.mu.Lock()
 	h.sealKey = nil

@@ -3,6 +3,7 @@ package manager
 import (
 	"context"
 	"fmt"
+	"os"
 	"time"
 
 	"connectrpc.com/connect"
@@ -24,6 +25,9 @@ func (h *Host) TakeLock(l *shoalv1.Lock) error {
 	if g, err := control.LockGeneration(h.cfg.DataDir); err != nil || g > 0 {
 		return err // it has one
 	}
+	if _, err := os.Stat(control.RaftDir(h.cfg.DataDir)); err == nil {
+		return nil // a store that exists is copied instead: see reseal
+	}
 	key := control.NewSealKey()
 	if err := control.WriteLock(h.cfg.DataDir, l.Key, l.Generation, key); err != nil {
 		return err
@@ -34,6 +38,8 @@ func (h *Host) TakeLock(l *shoalv1.Lock) error {
 
 // KeepLock seals the key of the store anew when the unlock key was rotated.
 func (h *Host) KeepLock() error {
+	h.replacing.Lock()
+	defer h.replacing.Unlock()
 	h.mu.Lock()
 	key := h.sealKey
 	h.mu.Unlock()

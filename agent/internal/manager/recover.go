@@ -42,17 +42,9 @@ func (h *Host) AwaitNoLeader(ctx context.Context) error {
 // Remake stops this node's manager, has its store replaced, and starts it again. It
 // returns once the manager leads, as the only one.
 func (h *Host) Remake(ctx context.Context, replace func(control.ManagerConfig) error) error {
-	h.mu.Lock()
-	h.remaking = true
-	h.mu.Unlock()
-	h.end()
-	h.mu.Lock()
-	cfg, err := h.managerConfig(false)
-	if err == nil {
-		err = replace(cfg)
-	}
-	h.remaking = false
-	h.mu.Unlock()
+	h.replacing.Lock()
+	err := h.without(replace)
+	h.replacing.Unlock()
 	if err != nil {
 		h.Keep()
 		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("can't recover the cluster from this node: %w", err))
@@ -71,7 +63,7 @@ func (h *Host) Remake(ctx context.Context, replace func(control.ManagerConfig) e
 	}
 }
 
-var errRemaking = errors.New("this manager is being recovered")
+var errRemaking = errors.New("this manager's log is being replaced")
 
 // StoreConfig returns the configuration with which a store is made for a manager that has not started.
 func (h *Host) StoreConfig() (control.ManagerConfig, error) {

@@ -46,14 +46,22 @@ func (h *Host) Faults(diskHint string) []disk.Fault {
 		hint = "upgrade Shoal on this node; its tasks continue"
 	}
 	out := disk.FaultOf(name, err, hint)
+	h.mu.Lock()
+	out = append(out, disk.FaultOf("the change of autolock", h.resealErr, "make room for a copy of the managers' log; the "+
+		"agent retries every minute")...)
+	h.mu.Unlock()
 	if mgr := h.Current(); mgr != nil {
 		out = append(out, disk.FaultOf(name, mgr.DiskErr(), diskHint)...)
 	}
 	return out
 }
 
-// Report adds to a report whether a manager runs.
-func (h *Host) Report(req *shoalv1.ReportRequest) { req.ManagerReady = h.Current() != nil }
+// Report adds to a report whether a manager runs, and whether its store is sealed.
+func (h *Host) Report(req *shoalv1.ReportRequest) {
+	if mgr := h.Current(); mgr != nil {
+		req.ManagerReady, req.Locked = true, mgr.Autolock().Sealed()
+	}
+}
 
 // Collect sends the metrics of the manager, if one runs.
 func (h *Host) Collect(out metrics.Sink) {

@@ -47,7 +47,7 @@ func (a *Server) copy(ctx context.Context, stream *connect.BidiStream[shoalv1.Co
 	if err != nil {
 		return err
 	}
-	s := runtime.CopySpec{Path: start.Path, Follow: start.Follow, Owners: start.Owners,
+	s := runtime.CopySpec{Path: start.Path, Follow: start.Follow, Owners: start.Owners, User: start.User,
 		Found: func(c runtime.CopySource) error {
 			return send(&shoalv1.CopyResponse{Msg: &shoalv1.CopyResponse_Source{Source: &shoalv1.CopySource{Path: c.Path, Dir: c.Dir, Rebase: c.Rebase}}})
 		},

@@ -48,7 +48,7 @@ func (r *runner) heedBackend(t spec.Task) bool {
 func (r *runner) backendEndpoint() (state spec.EndpointState, why spec.Cause) {
 	switch {
 	case r.task.Unready != "" && r.backend.listened:
-		return spec.EndpointDraining, cause.Otherf("%s: takes no new connections", r.task.Unready)
+		return spec.EndpointDraining, cause.Progressf("%s: takes no new connections", r.task.Unready)
 	case r.backend.listens:
 		return spec.EndpointActive, noCause
 	case r.backend.listened:

@@ -129,7 +129,7 @@ func isRunning(found *runtime.Status) bool { return found != nil && found.State 
 func (r *runner) cancelled() bool {
 	why := r.unwanted()
 	if why != "" {
-		r.state(spec.TaskShutdown, cause.Otherf("%s before it started", why))
+		r.state(spec.TaskShutdown, cause.Progressf("%s before it started", why))
 	}
 	return why != ""
 }

@@ -88,7 +88,7 @@ func (r *runner) watchListening(ctx context.Context, t spec.Task) {
 		if within > 0 && !heard {
 			if now.Sub(begun) >= within {
 				r.judge(func(f *fitness) {
-					f.dead = cause.Otherf("has not listened within %s, as the one does that it was to replace", within)
+					f.dead = cause.Progressf("has not listened within %s, as the one does that it was to replace", within)
 				})
 			}
 			wait = min(wait, doubtInterval)

@@ -188,7 +188,7 @@ func (r *runner) fetch(ctx context.Context, t *runtime.Task) error {
 		case s := <-progress:
 			// Each word of it goes through raft.
 			if s != said && time.Since(told) >= progressEvery {
-				r.state(spec.TaskPreparing, cause.Otherf("%s", s))
+				r.state(spec.TaskPreparing, cause.Progressf("%s", s))
 				said, told = s, time.Now()
 			}
 		}

@@ -116,7 +116,7 @@ func (r *runner) tell(ctx context.Context, st runtime.Status) {
 	fresh := r.endpoint == nil || *r.endpoint == spec.EndpointStarting || *r.endpoint == spec.EndpointIdle
 	ep, state := spec.EndpointActive, spec.TaskRunning
 	if f.paused {
-		why = cause.Otherf("paused: takes no new connections")
+		why = cause.Progressf("paused: takes no new connections")
 	}
 	switch {
 	case why != noCause:
@@ -129,7 +129,7 @@ func (r *runner) tell(ctx context.Context, st runtime.Status) {
 	case r.task.ListenWithin > 0 && first && r.looks() && !f.heard:
 		ep, state = spec.EndpointStarting, spec.TaskStarting
 		if f.idle || !f.quiet {
-			why = cause.Otherf("does not listen yet, as the one did that it replaces: has %s", r.task.ListenWithin)
+			why = cause.Progressf("does not listen yet, as the one did that it replaces: has %s", r.task.ListenWithin)
 		}
 	case f.quiet:
 		ep = spec.EndpointStarting

@@ -67,7 +67,7 @@ func (r *runner) resolveAs(t spec.Task) {
 func (r *runner) asker() names.Task {
 	t := r.task
 	a := names.Task{ID: t.ID, Host: r.cfg.HostAddr, Netns: r.ns, Port: r.dnsPort, NDots: ndots(t.Spec.DNSOptions),
-		NoForward: true, Docker: t.Spec.Owner.Kind == spec.OwnerDocker}
+		Service: t.Service, NoForward: true, Docker: t.Spec.Owner.Kind == spec.OwnerDocker}
 	for _, at := range withoutIPv6(t.Spec, t.Attachments) {
 		if at.Joined > r.resolves || at.Leaving != 0 && at.Leaving <= r.resolves {
 			continue

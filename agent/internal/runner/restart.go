@@ -126,7 +126,7 @@ func (r *runner) anew(ctx context.Context, why spec.Cause, delay time.Duration) 
 			return false
 		}
 		if why := r.unwanted(); why != "" {
-			r.state(spec.TaskShutdown, cause.Otherf("%s before it started again", why))
+			r.state(spec.TaskShutdown, cause.Progressf("%s before it started again", why))
 			return false
 		}
 		if err == nil {

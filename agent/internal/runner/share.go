@@ -45,7 +45,7 @@ func (r *runner) awaitShared(ctx context.Context, id string) (*runner, error) {
 			if other != nil {
 				name = other.name()
 			}
-			r.state(spec.TaskPreparing, cause.Otherf("waiting for task %s, whose network it shares, to run", name))
+			r.state(spec.TaskPreparing, cause.Progressf("waiting for task %s, whose network it shares, to run", name))
 			said = true
 		}
 		r.waitWanted(ctx, sharePoll)

@@ -44,7 +44,7 @@ func (r *runner) startProgram(ctx context.Context, t spec.Task) error {
 		r.log.Debug("starting a task before every node confirmed its route", "task", t.Name, "missing", err)
 	}
 	if wait := time.Until(time.UnixMilli(t.NotBefore)); t.NotBefore > 0 && wait > 0 && r.unwanted() == "" {
-		r.state(spec.TaskPreparing, cause.Otherf("waiting %s before it starts again", wait.Round(time.Millisecond)))
+		r.state(spec.TaskPreparing, cause.Progressf("waiting %s before it starts again", wait.Round(time.Millisecond)))
 		r.waitUnless(ctx, wait)
 	}
 	if err := r.awaitLease(ctx, t); err != nil {

@@ -24,7 +24,7 @@ func (r *runner) stop(ctx context.Context, as spec.TaskState, why spec.Cause) er
 	r.lingers = r.endpoint != nil && *r.endpoint != spec.EndpointDraining
 	r.mu.Unlock()
 	r.announce(spec.EndpointDraining)
-	r.state(spec.TaskStopping, cause.Otherf("draining"))
+	r.state(spec.TaskStopping, cause.Progressf("draining"))
 	r.mu.Lock()
 	bound := DrainTimeout
 	if r.left {

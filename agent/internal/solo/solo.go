@@ -64,24 +64,31 @@ func freePort(ctx context.Context, after int) (int, error) {
 	return 0, fmt.Errorf("no port from %d to %d is free on 127.0.0.1: check that lo is up", firstPort, lastPort)
 }
 
-// Holdings names the containers and networks that a node on its own has; "" if it has none.
-func Holdings(ctx context.Context, own shoalv1connect.ControlClient) (string, error) {
+// holdings returns the containers and networks that a node on its own has.
+func holdings(ctx context.Context, own shoalv1connect.ControlClient) ([]*shoalv1.Task, []*shoalv1.Network, error) {
 	tasks, err := own.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{All: true}))
 	nets, other := own.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{}))
 	if err = cmp.Or(err, other); err != nil {
-		return "", errors.Join(errors.New("can't list this node's own containers"), err)
+		return nil, nil, errors.Join(errors.New("can't list this node's own containers"), err)
 	}
+	return slices.DeleteFunc(tasks.Msg.GetTasks(), func(t *shoalv1.Task) bool { return t.GetDesired() == spec.DesiredRemove }),
+		slices.DeleteFunc(nets.Msg.GetNetworks(), func(n *shoalv1.Network) bool {
+			return slices.Contains([]string{spec.DefaultNetwork, spec.HostNetwork, spec.NoneNetwork}, n.GetName())
+		}), nil
+}
+
+// Holdings names the containers and networks that a node on its own has; "" if it has none.
+func Holdings(ctx context.Context, own shoalv1connect.ControlClient) (string, error) {
+	tasks, nets, err := holdings(ctx, own)
 	var names []string
-	for _, t := range tasks.Msg.GetTasks() {
+	for _, t := range tasks {
 		names = append(names, "container "+t.GetName())
 	}
-	for _, n := range nets.Msg.GetNetworks() {
-		if !slices.Contains([]string{spec.DefaultNetwork, spec.HostNetwork, spec.NoneNetwork}, n.GetName()) {
-			names = append(names, "network "+n.GetName())
-		}
+	for _, n := range nets {
+		names = append(names, "network "+n.GetName())
 	}
 	if len(names) == 0 {
-		return "", nil
+		return "", err
 	}
 	return spec.Few(names), nil
 }

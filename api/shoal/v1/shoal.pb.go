@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266, 0}
 }
 
 type Network struct {
@@ -97,11 +97,12 @@ type Network struct {
 	Options       map[string]string      `protobuf:"bytes,11,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Version       uint64                 `protobuf:"varint,12,opt,name=version,proto3" json:"version,omitempty"`
 	CreatedMs     int64                  `protobuf:"varint,13,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	Node          string                 `protobuf:"bytes,14,opt,name=node,proto3" json:"node,omitempty"`                                                                                   // ID, of driver bridge
-	Policy        string                 `protobuf:"bytes,15,opt,name=policy,proto3" json:"policy,omitempty"`                                                                               // deny: only connections that a rule allows; empty: allow
-	Encrypted     bool                   `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"`                                                                        // its packets leave a node only through WireGuard
-	Unattachable  bool                   `protobuf:"varint,21,opt,name=unattachable,proto3" json:"unattachable,omitempty"`                                                                  // workers can't attach containers to it
-	Reserved      map[string]string      `protobuf:"bytes,22,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // addresses that no task gets, by a name of the user's
+	Node          string                 `protobuf:"bytes,14,opt,name=node,proto3" json:"node,omitempty"`                                                                                                            // ID, of driver bridge
+	Policy        string                 `protobuf:"bytes,15,opt,name=policy,proto3" json:"policy,omitempty"`                                                                                                        // deny: only connections that a rule allows; empty: allow
+	Encrypted     bool                   `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"`                                                                                                 // its packets leave a node only through WireGuard
+	Unattachable  bool                   `protobuf:"varint,21,opt,name=unattachable,proto3" json:"unattachable,omitempty"`                                                                                           // workers can't attach containers to it
+	Reserved      map[string]string      `protobuf:"bytes,22,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                          // addresses that no task gets, by a name of the user's
+	IpamOptions   map[string]string      `protobuf:"bytes,23,rep,name=ipam_options,json=ipamOptions,proto3" json:"ipam_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // only kept, for Docker's clients
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -258,6 +259,13 @@ func (x *Network) GetUnattachable() bool {
 func (x *Network) GetReserved() map[string]string {
 	if x != nil {
 		return x.Reserved
+	}
+	return nil
+}
+
+func (x *Network) GetIpamOptions() map[string]string {
+	if x != nil {
+		return x.IpamOptions
 	}
 	return nil
 }
@@ -3814,6 +3822,7 @@ type Service struct {
 	Revision      uint64                 `protobuf:"varint,17,opt,name=revision,proto3" json:"revision,omitempty"`                            // of what its tasks run, told by the leader: compare Task.revision
 	UpdatedMs     int64                  `protobuf:"varint,18,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`         // when its spec last changed; 0: never, or not known
 	MoreIngress   []string               `protobuf:"bytes,90,rep,name=more_ingress,json=moreIngress,proto3" json:"more_ingress,omitempty"`    // IDs of networks for the clients of an IP version that ingress lacks
+	Names         *NameScope             `protobuf:"bytes,91,opt,name=names,proto3" json:"names,omitempty"`                                   // absent below feature level 16
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3988,6 +3997,74 @@ func (x *Service) GetMoreIngress() []string {
 	return nil
 }
 
+func (x *Service) GetNames() *NameScope {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+// NameScope says who resolves a service's names, and which names its tasks prefer (spec.NameScope).
+type NameScope struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Stack         string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`     // its tasks prefer the names of this stack
+	Private       []*NameScope_Private   `protobuf:"bytes,2,rep,name=private,proto3" json:"private,omitempty"` // only that stack resolves these
+	Kept          []string               `protobuf:"bytes,3,rep,name=kept,proto3" json:"kept,omitempty"`       // these led out of the stack before feature level 16, and keep that meaning
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NameScope) Reset() {
+	*x = NameScope{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NameScope) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NameScope) ProtoMessage() {}
+
+func (x *NameScope) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NameScope.ProtoReflect.Descriptor instead.
+func (*NameScope) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *NameScope) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
+}
+
+func (x *NameScope) GetPrivate() []*NameScope_Private {
+	if x != nil {
+		return x.Private
+	}
+	return nil
+}
+
+func (x *NameScope) GetKept() []string {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
 // Cause says why something happened. Programs decide by it, because messages can change. It is also a detail of some
 // errors. docs/api.md lists the codes. Older versions send none.
 type Cause struct {
@@ -4000,7 +4077,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4012,7 +4089,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4025,7 +4102,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Cause) GetCode() string {
@@ -4059,7 +4136,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4071,7 +4148,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4084,7 +4161,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Finding) GetKind() string {
@@ -4156,7 +4233,7 @@ type NodeFault struct {
 
 func (x *NodeFault) Reset() {
 	*x = NodeFault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4168,7 +4245,7 @@ func (x *NodeFault) String() string {
 func (*NodeFault) ProtoMessage() {}
 
 func (x *NodeFault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4181,7 +4258,7 @@ func (x *NodeFault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeFault.ProtoReflect.Descriptor instead.
 func (*NodeFault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{46}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeFault) GetNode() string {
@@ -4223,7 +4300,7 @@ type Attachment struct {
 
 func (x *Attachment) Reset() {
 	*x = Attachment{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4235,7 +4312,7 @@ func (x *Attachment) String() string {
 func (*Attachment) ProtoMessage() {}
 
 func (x *Attachment) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4248,7 +4325,7 @@ func (x *Attachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachment.ProtoReflect.Descriptor instead.
 func (*Attachment) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{47}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Attachment) GetNetwork() string {
@@ -4341,7 +4418,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4353,7 +4430,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4366,7 +4443,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{48}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TaskStatus) GetState() string {
@@ -4464,7 +4541,7 @@ type Stopping struct {
 
 func (x *Stopping) Reset() {
 	*x = Stopping{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4476,7 +4553,7 @@ func (x *Stopping) String() string {
 func (*Stopping) ProtoMessage() {}
 
 func (x *Stopping) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4489,7 +4566,7 @@ func (x *Stopping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stopping.ProtoReflect.Descriptor instead.
 func (*Stopping) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Stopping) GetSignal() string {
@@ -4538,7 +4615,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4550,7 +4627,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4563,7 +4640,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{50}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Task) GetId() string {
@@ -4747,7 +4824,7 @@ type CutOff struct {
 
 func (x *CutOff) Reset() {
 	*x = CutOff{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4759,7 +4836,7 @@ func (x *CutOff) String() string {
 func (*CutOff) ProtoMessage() {}
 
 func (x *CutOff) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4772,7 +4849,7 @@ func (x *CutOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOff.ProtoReflect.Descriptor instead.
 func (*CutOff) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CutOff) GetSinceMs() int64 {
@@ -4847,7 +4924,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4859,7 +4936,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4872,7 +4949,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -5141,7 +5218,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5153,7 +5230,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5166,7 +5243,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Cluster) GetId() string {
@@ -5219,7 +5296,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5231,7 +5308,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5244,7 +5321,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ClusterSettings) GetTaskHistory() int64 {
@@ -5297,7 +5374,7 @@ type ShowClusterRequest struct {
 
 func (x *ShowClusterRequest) Reset() {
 	*x = ShowClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5309,7 +5386,7 @@ func (x *ShowClusterRequest) String() string {
 func (*ShowClusterRequest) ProtoMessage() {}
 
 func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5322,21 +5399,23 @@ func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterRequest.ProtoReflect.Descriptor instead.
 func (*ShowClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
 }
 
 type ShowClusterResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cluster       *Cluster               `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	Settings      *ClusterSettings       `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
-	Autolock      *bool                  `protobuf:"varint,3,opt,name=autolock,proto3,oneof" json:"autolock,omitempty"` // absent from older versions
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Cluster        *Cluster               `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Settings       *ClusterSettings       `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	Autolock       *bool                  `protobuf:"varint,3,opt,name=autolock,proto3,oneof" json:"autolock,omitempty"`                            // absent from older versions
+	UnlikeAutolock []string               `protobuf:"bytes,4,rep,name=unlike_autolock,json=unlikeAutolock,proto3" json:"unlike_autolock,omitempty"` // names of managers that are up, and don't run as autolock says yet
+	ManagersDown   []string               `protobuf:"bytes,5,rep,name=managers_down,json=managersDown,proto3" json:"managers_down,omitempty"`       // names
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ShowClusterResponse) Reset() {
 	*x = ShowClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5348,7 +5427,7 @@ func (x *ShowClusterResponse) String() string {
 func (*ShowClusterResponse) ProtoMessage() {}
 
 func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5361,7 +5440,7 @@ func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterResponse.ProtoReflect.Descriptor instead.
 func (*ShowClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ShowClusterResponse) GetCluster() *Cluster {
@@ -5385,6 +5464,108 @@ func (x *ShowClusterResponse) GetAutolock() bool {
 	return false
 }
 
+func (x *ShowClusterResponse) GetUnlikeAutolock() []string {
+	if x != nil {
+		return x.UnlikeAutolock
+	}
+	return nil
+}
+
+func (x *ShowClusterResponse) GetManagersDown() []string {
+	if x != nil {
+		return x.ManagersDown
+	}
+	return nil
+}
+
+type SetAutolockRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	On            bool                   `protobuf:"varint,1,opt,name=on,proto3" json:"on,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAutolockRequest) Reset() {
+	*x = SetAutolockRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAutolockRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAutolockRequest) ProtoMessage() {}
+
+func (x *SetAutolockRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAutolockRequest.ProtoReflect.Descriptor instead.
+func (*SetAutolockRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *SetAutolockRequest) GetOn() bool {
+	if x != nil {
+		return x.On
+	}
+	return false
+}
+
+type SetAutolockResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAutolockResponse) Reset() {
+	*x = SetAutolockResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAutolockResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAutolockResponse) ProtoMessage() {}
+
+func (x *SetAutolockResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAutolockResponse.ProtoReflect.Descriptor instead.
+func (*SetAutolockResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *SetAutolockResponse) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 type UpdateClusterRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Settings      *ClusterSettings       `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"` // all of them
@@ -5395,7 +5576,7 @@ type UpdateClusterRequest struct {
 
 func (x *UpdateClusterRequest) Reset() {
 	*x = UpdateClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5407,7 +5588,7 @@ func (x *UpdateClusterRequest) String() string {
 func (*UpdateClusterRequest) ProtoMessage() {}
 
 func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5420,7 +5601,7 @@ func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpdateClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *UpdateClusterRequest) GetSettings() *ClusterSettings {
@@ -5445,7 +5626,7 @@ type UpdateClusterResponse struct {
 
 func (x *UpdateClusterResponse) Reset() {
 	*x = UpdateClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5457,7 +5638,7 @@ func (x *UpdateClusterResponse) String() string {
 func (*UpdateClusterResponse) ProtoMessage() {}
 
 func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5470,7 +5651,7 @@ func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpdateClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
 }
 
 // ChangeOwnTaskRequest names a task of the caller's node by its whole ID.
@@ -5488,7 +5669,7 @@ type ChangeOwnTaskRequest struct {
 
 func (x *ChangeOwnTaskRequest) Reset() {
 	*x = ChangeOwnTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5500,7 +5681,7 @@ func (x *ChangeOwnTaskRequest) String() string {
 func (*ChangeOwnTaskRequest) ProtoMessage() {}
 
 func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5513,7 +5694,7 @@ func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ChangeOwnTaskRequest) GetNode() string {
@@ -5572,7 +5753,7 @@ type ChangeOwnTaskResponse struct {
 
 func (x *ChangeOwnTaskResponse) Reset() {
 	*x = ChangeOwnTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5584,7 +5765,7 @@ func (x *ChangeOwnTaskResponse) String() string {
 func (*ChangeOwnTaskResponse) ProtoMessage() {}
 
 func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5597,7 +5778,7 @@ func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
 }
 
 // User is somebody who works from another machine (spec.User).
@@ -5606,19 +5787,23 @@ type User struct {
 	Id              string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name            string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Role            string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`     // view, deploy, admin
-	Stacks          []string               `protobuf:"bytes,4,rep,name=stacks,proto3" json:"stacks,omitempty"` // of the role deploy
+	Stacks          []string               `protobuf:"bytes,4,rep,name=stacks,proto3" json:"stacks,omitempty"` // of the role deploy; * stands for any characters
 	Grants          []string               `protobuf:"bytes,5,rep,name=grants,proto3" json:"grants,omitempty"` // KIND[=VALUE]: what the role deploy may use beside its stacks' own objects
 	Keys            []*UserKey             `protobuf:"bytes,6,rep,name=keys,proto3" json:"keys,omitempty"`
 	InvitationEndMs int64                  `protobuf:"varint,7,opt,name=invitation_end_ms,json=invitationEndMs,proto3" json:"invitation_end_ms,omitempty"` // of the unused invitation; 0: there is none
 	Version         uint64                 `protobuf:"varint,8,opt,name=version,proto3" json:"version,omitempty"`
 	CreatedMs       int64                  `protobuf:"varint,9,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// What its stacks may have together, by the kinds cpus (1e9 is one), memory (bytes), replicas, addresses and ports.
+	// A missing kind has no limit.
+	Quota         map[string]int64 `protobuf:"bytes,10,rep,name=quota,proto3" json:"quota,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Used          map[string]int64 `protobuf:"bytes,11,rep,name=used,proto3" json:"used,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // what they have, told by ListUsers and ShowLogin for a user with a quota
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5630,7 +5815,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5643,7 +5828,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *User) GetId() string {
@@ -5709,6 +5894,73 @@ func (x *User) GetCreatedMs() int64 {
 	return 0
 }
 
+func (x *User) GetQuota() map[string]int64 {
+	if x != nil {
+		return x.Quota
+	}
+	return nil
+}
+
+func (x *User) GetUsed() map[string]int64 {
+	if x != nil {
+		return x.Used
+	}
+	return nil
+}
+
+// CredentialRequest asks for a key of a user that ends at a fixed time.
+type CredentialRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Csr           []byte                 `protobuf:"bytes,1,opt,name=csr,proto3" json:"csr,omitempty"`                               // request for a certificate, PKCS #10
+	ExpiresMs     int64                  `protobuf:"varint,2,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"` // for how long it works; 0: 90 days
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CredentialRequest) Reset() {
+	*x = CredentialRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CredentialRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CredentialRequest) ProtoMessage() {}
+
+func (x *CredentialRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CredentialRequest.ProtoReflect.Descriptor instead.
+func (*CredentialRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *CredentialRequest) GetCsr() []byte {
+	if x != nil {
+		return x.Csr
+	}
+	return nil
+}
+
+func (x *CredentialRequest) GetExpiresMs() int64 {
+	if x != nil {
+		return x.ExpiresMs
+	}
+	return 0
+}
+
 // UserKey stands for one machine of a user.
 type UserKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5716,13 +5968,14 @@ type UserKey struct {
 	Device        string                 `protobuf:"bytes,2,opt,name=device,proto3" json:"device,omitempty"` // the name that the machine gave itself
 	CreatedMs     int64                  `protobuf:"varint,3,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	EndMs         int64                  `protobuf:"varint,4,opt,name=end_ms,json=endMs,proto3" json:"end_ms,omitempty"` // of its latest certificate
+	Credential    bool                   `protobuf:"varint,5,opt,name=credential,proto3" json:"credential,omitempty"`    // no renewal moves its end
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UserKey) Reset() {
 	*x = UserKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5734,7 +5987,7 @@ func (x *UserKey) String() string {
 func (*UserKey) ProtoMessage() {}
 
 func (x *UserKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5747,7 +6000,7 @@ func (x *UserKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserKey.ProtoReflect.Descriptor instead.
 func (*UserKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *UserKey) GetId() string {
@@ -5778,17 +6031,25 @@ func (x *UserKey) GetEndMs() int64 {
 	return 0
 }
 
+func (x *UserKey) GetCredential() bool {
+	if x != nil {
+		return x.Credential
+	}
+	return false
+}
+
 type CreateUserRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	User          *User                  `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`                             // name, role, stacks and grants
+	User          *User                  `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`                             // name, role, stacks, grants and quota
 	ExpiresMs     int64                  `protobuf:"varint,2,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"` // for how long the invitation works; 0: a day
+	Credential    *CredentialRequest     `protobuf:"bytes,3,opt,name=credential,proto3" json:"credential,omitempty"`                 // instead of an invitation
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateUserRequest) Reset() {
 	*x = CreateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5800,7 +6061,7 @@ func (x *CreateUserRequest) String() string {
 func (*CreateUserRequest) ProtoMessage() {}
 
 func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5813,7 +6074,7 @@ func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserRequest.ProtoReflect.Descriptor instead.
 func (*CreateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *CreateUserRequest) GetUser() *User {
@@ -5830,17 +6091,25 @@ func (x *CreateUserRequest) GetExpiresMs() int64 {
 	return 0
 }
 
+func (x *CreateUserRequest) GetCredential() *CredentialRequest {
+	if x != nil {
+		return x.Credential
+	}
+	return nil
+}
+
 type CreateUserResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	User          *User                  `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	Invitation    string                 `protobuf:"bytes,2,opt,name=invitation,proto3" json:"invitation,omitempty"`
+	Credential    *Login                 `protobuf:"bytes,3,opt,name=credential,proto3" json:"credential,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateUserResponse) Reset() {
 	*x = CreateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5852,7 +6121,7 @@ func (x *CreateUserResponse) String() string {
 func (*CreateUserResponse) ProtoMessage() {}
 
 func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5865,7 +6134,7 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *CreateUserResponse) GetUser() *User {
@@ -5882,6 +6151,13 @@ func (x *CreateUserResponse) GetInvitation() string {
 	return ""
 }
 
+func (x *CreateUserResponse) GetCredential() *Login {
+	if x != nil {
+		return x.Credential
+	}
+	return nil
+}
+
 type UpdateUserRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ref           string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
@@ -5890,13 +6166,16 @@ type UpdateUserRequest struct {
 	Invite        bool                   `protobuf:"varint,4,opt,name=invite,proto3" json:"invite,omitempty"`                          // make an invitation, in the place of an unused one
 	ExpiresMs     int64                  `protobuf:"varint,5,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`   // as of CreateUserRequest
 	RemoveKeys    []string               `protobuf:"bytes,6,rep,name=remove_keys,json=removeKeys,proto3" json:"remove_keys,omitempty"` // IDs, or their beginnings
+	Credential    *CredentialRequest     `protobuf:"bytes,7,opt,name=credential,proto3" json:"credential,omitempty"`
+	SetQuota      map[string]int64       `protobuf:"bytes,8,rep,name=set_quota,json=setQuota,proto3" json:"set_quota,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // the other kinds stay
+	RemoveQuota   []string               `protobuf:"bytes,9,rep,name=remove_quota,json=removeQuota,proto3" json:"remove_quota,omitempty"`                                                                   // kinds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateUserRequest) Reset() {
 	*x = UpdateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5908,7 +6187,7 @@ func (x *UpdateUserRequest) String() string {
 func (*UpdateUserRequest) ProtoMessage() {}
 
 func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5921,7 +6200,7 @@ func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserRequest.ProtoReflect.Descriptor instead.
 func (*UpdateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *UpdateUserRequest) GetRef() string {
@@ -5966,17 +6245,39 @@ func (x *UpdateUserRequest) GetRemoveKeys() []string {
 	return nil
 }
 
+func (x *UpdateUserRequest) GetCredential() *CredentialRequest {
+	if x != nil {
+		return x.Credential
+	}
+	return nil
+}
+
+func (x *UpdateUserRequest) GetSetQuota() map[string]int64 {
+	if x != nil {
+		return x.SetQuota
+	}
+	return nil
+}
+
+func (x *UpdateUserRequest) GetRemoveQuota() []string {
+	if x != nil {
+		return x.RemoveQuota
+	}
+	return nil
+}
+
 type UpdateUserResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	User          *User                  `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	Invitation    string                 `protobuf:"bytes,2,opt,name=invitation,proto3" json:"invitation,omitempty"`
+	Credential    *Login                 `protobuf:"bytes,3,opt,name=credential,proto3" json:"credential,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateUserResponse) Reset() {
 	*x = UpdateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5988,7 +6289,7 @@ func (x *UpdateUserResponse) String() string {
 func (*UpdateUserResponse) ProtoMessage() {}
 
 func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6001,7 +6302,7 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *UpdateUserResponse) GetUser() *User {
@@ -6018,6 +6319,13 @@ func (x *UpdateUserResponse) GetInvitation() string {
 	return ""
 }
 
+func (x *UpdateUserResponse) GetCredential() *Login {
+	if x != nil {
+		return x.Credential
+	}
+	return nil
+}
+
 type ListUsersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Refs          []string               `protobuf:"bytes,1,rep,name=refs,proto3" json:"refs,omitempty"`
@@ -6027,7 +6335,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6039,7 +6347,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6052,7 +6360,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ListUsersRequest) GetRefs() []string {
@@ -6071,7 +6379,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6083,7 +6391,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6096,7 +6404,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -6115,7 +6423,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6127,7 +6435,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6140,7 +6448,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RemoveUserRequest) GetRef() string {
@@ -6158,7 +6466,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6170,7 +6478,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6183,7 +6491,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
 }
 
 type AcceptInvitationRequest struct {
@@ -6197,7 +6505,7 @@ type AcceptInvitationRequest struct {
 
 func (x *AcceptInvitationRequest) Reset() {
 	*x = AcceptInvitationRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6209,7 +6517,7 @@ func (x *AcceptInvitationRequest) String() string {
 func (*AcceptInvitationRequest) ProtoMessage() {}
 
 func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6222,7 +6530,7 @@ func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptInvitationRequest.ProtoReflect.Descriptor instead.
 func (*AcceptInvitationRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *AcceptInvitationRequest) GetSecret() string {
@@ -6248,14 +6556,15 @@ func (x *AcceptInvitationRequest) GetDevice() string {
 
 type RenewLoginRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Csr           []byte                 `protobuf:"bytes,1,opt,name=csr,proto3" json:"csr,omitempty"`
+	Csr           []byte                 `protobuf:"bytes,1,opt,name=csr,proto3" json:"csr,omitempty"`                                 // for the key that the caller has shown
+	OuterAddrs    []string               `protobuf:"bytes,2,rep,name=outer_addrs,json=outerAddrs,proto3" json:"outer_addrs,omitempty"` // IP addresses at which the caller's docker command reaches managers through a NAT
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RenewLoginRequest) Reset() {
 	*x = RenewLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6267,7 +6576,7 @@ func (x *RenewLoginRequest) String() string {
 func (*RenewLoginRequest) ProtoMessage() {}
 
 func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6280,12 +6589,19 @@ func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLoginRequest.ProtoReflect.Descriptor instead.
 func (*RenewLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RenewLoginRequest) GetCsr() []byte {
 	if x != nil {
 		return x.Csr
+	}
+	return nil
+}
+
+func (x *RenewLoginRequest) GetOuterAddrs() []string {
+	if x != nil {
+		return x.OuterAddrs
 	}
 	return nil
 }
@@ -6303,7 +6619,7 @@ type Login struct {
 
 func (x *Login) Reset() {
 	*x = Login{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6315,7 +6631,7 @@ func (x *Login) String() string {
 func (*Login) ProtoMessage() {}
 
 func (x *Login) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6328,7 +6644,7 @@ func (x *Login) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Login.ProtoReflect.Descriptor instead.
 func (*Login) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Login) GetUser() *User {
@@ -6367,7 +6683,7 @@ type ShowLoginRequest struct {
 
 func (x *ShowLoginRequest) Reset() {
 	*x = ShowLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6379,7 +6695,7 @@ func (x *ShowLoginRequest) String() string {
 func (*ShowLoginRequest) ProtoMessage() {}
 
 func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6392,7 +6708,7 @@ func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginRequest.ProtoReflect.Descriptor instead.
 func (*ShowLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
 }
 
 type ShowLoginResponse struct {
@@ -6404,7 +6720,7 @@ type ShowLoginResponse struct {
 
 func (x *ShowLoginResponse) Reset() {
 	*x = ShowLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6416,7 +6732,7 @@ func (x *ShowLoginResponse) String() string {
 func (*ShowLoginResponse) ProtoMessage() {}
 
 func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6429,7 +6745,7 @@ func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginResponse.ProtoReflect.Descriptor instead.
 func (*ShowLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ShowLoginResponse) GetUser() *User {
@@ -6447,7 +6763,7 @@ type ShowPageTokenRequest struct {
 
 func (x *ShowPageTokenRequest) Reset() {
 	*x = ShowPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6459,7 +6775,7 @@ func (x *ShowPageTokenRequest) String() string {
 func (*ShowPageTokenRequest) ProtoMessage() {}
 
 func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6472,7 +6788,7 @@ func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
 }
 
 type ShowPageTokenResponse struct {
@@ -6485,7 +6801,7 @@ type ShowPageTokenResponse struct {
 
 func (x *ShowPageTokenResponse) Reset() {
 	*x = ShowPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6497,7 +6813,7 @@ func (x *ShowPageTokenResponse) String() string {
 func (*ShowPageTokenResponse) ProtoMessage() {}
 
 func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6510,7 +6826,7 @@ func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ShowPageTokenResponse) GetToken() string {
@@ -6536,7 +6852,7 @@ type CheckPageTokenRequest struct {
 
 func (x *CheckPageTokenRequest) Reset() {
 	*x = CheckPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6548,7 +6864,7 @@ func (x *CheckPageTokenRequest) String() string {
 func (*CheckPageTokenRequest) ProtoMessage() {}
 
 func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6561,7 +6877,7 @@ func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *CheckPageTokenRequest) GetToken() string {
@@ -6582,7 +6898,7 @@ type CheckPageTokenResponse struct {
 
 func (x *CheckPageTokenResponse) Reset() {
 	*x = CheckPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6594,7 +6910,7 @@ func (x *CheckPageTokenResponse) String() string {
 func (*CheckPageTokenResponse) ProtoMessage() {}
 
 func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6607,7 +6923,7 @@ func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *CheckPageTokenResponse) GetUser() *User {
@@ -6645,7 +6961,7 @@ type Actor struct {
 
 func (x *Actor) Reset() {
 	*x = Actor{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6657,7 +6973,7 @@ func (x *Actor) String() string {
 func (*Actor) ProtoMessage() {}
 
 func (x *Actor) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6670,7 +6986,7 @@ func (x *Actor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Actor.ProtoReflect.Descriptor instead.
 func (*Actor) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Actor) GetUser() string {
@@ -6729,7 +7045,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6741,7 +7057,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6754,7 +7070,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *AuditEntry) GetId() string {
@@ -6851,7 +7167,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6863,7 +7179,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6876,7 +7192,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ListAuditRequest) GetSinceMs() int64 {
@@ -6902,7 +7218,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6914,7 +7230,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6927,7 +7243,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -6947,7 +7263,7 @@ type RecordAuditRequest struct {
 
 func (x *RecordAuditRequest) Reset() {
 	*x = RecordAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6959,7 +7275,7 @@ func (x *RecordAuditRequest) String() string {
 func (*RecordAuditRequest) ProtoMessage() {}
 
 func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6972,7 +7288,7 @@ func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditRequest.ProtoReflect.Descriptor instead.
 func (*RecordAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RecordAuditRequest) GetNode() string {
@@ -6997,7 +7313,7 @@ type RecordAuditResponse struct {
 
 func (x *RecordAuditResponse) Reset() {
 	*x = RecordAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7009,7 +7325,7 @@ func (x *RecordAuditResponse) String() string {
 func (*RecordAuditResponse) ProtoMessage() {}
 
 func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7022,7 +7338,7 @@ func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditResponse.ProtoReflect.Descriptor instead.
 func (*RecordAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
 }
 
 // AuthorizeRequest has a call of the service Node that a user makes.
@@ -7038,7 +7354,7 @@ type AuthorizeRequest struct {
 
 func (x *AuthorizeRequest) Reset() {
 	*x = AuthorizeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7050,7 +7366,7 @@ func (x *AuthorizeRequest) String() string {
 func (*AuthorizeRequest) ProtoMessage() {}
 
 func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7063,7 +7379,7 @@ func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeRequest.ProtoReflect.Descriptor instead.
 func (*AuthorizeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *AuthorizeRequest) GetNode() string {
@@ -7106,7 +7422,7 @@ type AuthorizeResponse struct {
 
 func (x *AuthorizeResponse) Reset() {
 	*x = AuthorizeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7118,7 +7434,7 @@ func (x *AuthorizeResponse) String() string {
 func (*AuthorizeResponse) ProtoMessage() {}
 
 func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7131,7 +7447,7 @@ func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeResponse.ProtoReflect.Descriptor instead.
 func (*AuthorizeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *AuthorizeResponse) GetRole() string {
@@ -7165,17 +7481,17 @@ func (x *AuthorizeResponse) GetEntry() string {
 // ImageRights tell which names a user may give to images.
 type ImageRights struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Stacks        []string               `protobuf:"bytes,1,rep,name=stacks,proto3" json:"stacks,omitempty"` // the user's
+	Stacks        []string               `protobuf:"bytes,1,rep,name=stacks,proto3" json:"stacks,omitempty"` // the user's, or patterns
 	OtherStacks   []string               `protobuf:"bytes,2,rep,name=other_stacks,json=otherStacks,proto3" json:"other_stacks,omitempty"`
 	Granted       []string               `protobuf:"bytes,3,rep,name=granted,proto3" json:"granted,omitempty"`          // patterns
-	InUse         []string               `protobuf:"bytes,4,rep,name=in_use,json=inUse,proto3" json:"in_use,omitempty"` // whole names that services and tasks outside of the user's stacks have
+	InUse         []string               `protobuf:"bytes,4,rep,name=in_use,json=inUse,proto3" json:"in_use,omitempty"` // whole names that services and tasks have which the user may not change
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ImageRights) Reset() {
 	*x = ImageRights{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7187,7 +7503,7 @@ func (x *ImageRights) String() string {
 func (*ImageRights) ProtoMessage() {}
 
 func (x *ImageRights) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7200,7 +7516,7 @@ func (x *ImageRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRights.ProtoReflect.Descriptor instead.
 func (*ImageRights) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ImageRights) GetStacks() []string {
@@ -7249,7 +7565,7 @@ type ReadViewRequest struct {
 
 func (x *ReadViewRequest) Reset() {
 	*x = ReadViewRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7261,7 +7577,7 @@ func (x *ReadViewRequest) String() string {
 func (*ReadViewRequest) ProtoMessage() {}
 
 func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7274,7 +7590,7 @@ func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewRequest.ProtoReflect.Descriptor instead.
 func (*ReadViewRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ReadViewRequest) GetNode() string {
@@ -7374,7 +7690,7 @@ type ReadViewResponse struct {
 
 func (x *ReadViewResponse) Reset() {
 	*x = ReadViewResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7386,7 +7702,7 @@ func (x *ReadViewResponse) String() string {
 func (*ReadViewResponse) ProtoMessage() {}
 
 func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7399,7 +7715,7 @@ func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewResponse.ProtoReflect.Descriptor instead.
 func (*ReadViewResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ReadViewResponse) GetServices() []*Service {
@@ -7441,19 +7757,20 @@ type CreateNetworkRequest struct {
 	Mtu           int32                  `protobuf:"varint,7,opt,name=mtu,proto3" json:"mtu,omitempty"`
 	Internal      bool                   `protobuf:"varint,8,opt,name=internal,proto3" json:"internal,omitempty"`
 	Options       map[string]string      `protobuf:"bytes,9,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Node          string                 `protobuf:"bytes,10,opt,name=node,proto3" json:"node,omitempty"`                                                                                   // ID or name, of driver bridge
-	Id            string                 `protobuf:"bytes,11,opt,name=id,proto3" json:"id,omitempty"`                                                                                       // as of CreateServiceRequest
-	Policy        string                 `protobuf:"bytes,12,opt,name=policy,proto3" json:"policy,omitempty"`                                                                               // allow (empty) or deny
-	Unattachable  bool                   `protobuf:"varint,13,opt,name=unattachable,proto3" json:"unattachable,omitempty"`                                                                  // workers can't attach containers to it
-	Reserved      map[string]string      `protobuf:"bytes,14,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // see Network
-	Ipv6          bool                   `protobuf:"varint,15,opt,name=ipv6,proto3" json:"ipv6,omitempty"`                                                                                  // it gets a subnet of IPv6, too, if subnets has none
+	Node          string                 `protobuf:"bytes,10,opt,name=node,proto3" json:"node,omitempty"`                                                                                                            // ID or name, of driver bridge
+	Id            string                 `protobuf:"bytes,11,opt,name=id,proto3" json:"id,omitempty"`                                                                                                                // as of CreateServiceRequest
+	Policy        string                 `protobuf:"bytes,12,opt,name=policy,proto3" json:"policy,omitempty"`                                                                                                        // allow (empty) or deny
+	Unattachable  bool                   `protobuf:"varint,13,opt,name=unattachable,proto3" json:"unattachable,omitempty"`                                                                                           // workers can't attach containers to it
+	Reserved      map[string]string      `protobuf:"bytes,14,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                          // see Network
+	Ipv6          bool                   `protobuf:"varint,15,opt,name=ipv6,proto3" json:"ipv6,omitempty"`                                                                                                           // it gets a subnet of IPv6, too, if subnets has none
+	IpamOptions   map[string]string      `protobuf:"bytes,16,rep,name=ipam_options,json=ipamOptions,proto3" json:"ipam_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // see Network
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateNetworkRequest) Reset() {
 	*x = CreateNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7465,7 +7782,7 @@ func (x *CreateNetworkRequest) String() string {
 func (*CreateNetworkRequest) ProtoMessage() {}
 
 func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7478,7 +7795,7 @@ func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkRequest.ProtoReflect.Descriptor instead.
 func (*CreateNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *CreateNetworkRequest) GetName() string {
@@ -7586,6 +7903,13 @@ func (x *CreateNetworkRequest) GetIpv6() bool {
 	return false
 }
 
+func (x *CreateNetworkRequest) GetIpamOptions() map[string]string {
+	if x != nil {
+		return x.IpamOptions
+	}
+	return nil
+}
+
 type CreateNetworkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Network       *Network               `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
@@ -7595,7 +7919,7 @@ type CreateNetworkResponse struct {
 
 func (x *CreateNetworkResponse) Reset() {
 	*x = CreateNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7607,7 +7931,7 @@ func (x *CreateNetworkResponse) String() string {
 func (*CreateNetworkResponse) ProtoMessage() {}
 
 func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7620,7 +7944,7 @@ func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkResponse.ProtoReflect.Descriptor instead.
 func (*CreateNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *CreateNetworkResponse) GetNetwork() *Network {
@@ -7639,7 +7963,7 @@ type ListNetworksRequest struct {
 
 func (x *ListNetworksRequest) Reset() {
 	*x = ListNetworksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7651,7 +7975,7 @@ func (x *ListNetworksRequest) String() string {
 func (*ListNetworksRequest) ProtoMessage() {}
 
 func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7664,7 +7988,7 @@ func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksRequest.ProtoReflect.Descriptor instead.
 func (*ListNetworksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ListNetworksRequest) GetRefs() []string {
@@ -7683,7 +8007,7 @@ type ListNetworksResponse struct {
 
 func (x *ListNetworksResponse) Reset() {
 	*x = ListNetworksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7695,7 +8019,7 @@ func (x *ListNetworksResponse) String() string {
 func (*ListNetworksResponse) ProtoMessage() {}
 
 func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7708,7 +8032,7 @@ func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksResponse.ProtoReflect.Descriptor instead.
 func (*ListNetworksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListNetworksResponse) GetNetworks() []*Network {
@@ -7727,7 +8051,7 @@ type RemoveNetworkRequest struct {
 
 func (x *RemoveNetworkRequest) Reset() {
 	*x = RemoveNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7739,7 +8063,7 @@ func (x *RemoveNetworkRequest) String() string {
 func (*RemoveNetworkRequest) ProtoMessage() {}
 
 func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7752,7 +8076,7 @@ func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *RemoveNetworkRequest) GetRef() string {
@@ -7770,7 +8094,7 @@ type RemoveNetworkResponse struct {
 
 func (x *RemoveNetworkResponse) Reset() {
 	*x = RemoveNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7782,7 +8106,7 @@ func (x *RemoveNetworkResponse) String() string {
 func (*RemoveNetworkResponse) ProtoMessage() {}
 
 func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7795,7 +8119,7 @@ func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
 }
 
 // Address is a floating address.
@@ -7819,7 +8143,7 @@ type Address struct {
 
 func (x *Address) Reset() {
 	*x = Address{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7831,7 +8155,7 @@ func (x *Address) String() string {
 func (*Address) ProtoMessage() {}
 
 func (x *Address) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7844,7 +8168,7 @@ func (x *Address) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Address.ProtoReflect.Descriptor instead.
 func (*Address) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Address) GetId() string {
@@ -7946,7 +8270,7 @@ type AddressStatus struct {
 
 func (x *AddressStatus) Reset() {
 	*x = AddressStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7958,7 +8282,7 @@ func (x *AddressStatus) String() string {
 func (*AddressStatus) ProtoMessage() {}
 
 func (x *AddressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7971,7 +8295,7 @@ func (x *AddressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus.ProtoReflect.Descriptor instead.
 func (*AddressStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *AddressStatus) GetHolders() []string {
@@ -8030,7 +8354,7 @@ type AddressState struct {
 
 func (x *AddressState) Reset() {
 	*x = AddressState{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8042,7 +8366,7 @@ func (x *AddressState) String() string {
 func (*AddressState) ProtoMessage() {}
 
 func (x *AddressState) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8055,7 +8379,7 @@ func (x *AddressState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressState.ProtoReflect.Descriptor instead.
 func (*AddressState) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *AddressState) GetId() string {
@@ -8102,7 +8426,7 @@ type CreateAddressRequest struct {
 
 func (x *CreateAddressRequest) Reset() {
 	*x = CreateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8114,7 +8438,7 @@ func (x *CreateAddressRequest) String() string {
 func (*CreateAddressRequest) ProtoMessage() {}
 
 func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8127,7 +8451,7 @@ func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressRequest.ProtoReflect.Descriptor instead.
 func (*CreateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *CreateAddressRequest) GetAddress() *Address {
@@ -8146,7 +8470,7 @@ type CreateAddressResponse struct {
 
 func (x *CreateAddressResponse) Reset() {
 	*x = CreateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8158,7 +8482,7 @@ func (x *CreateAddressResponse) String() string {
 func (*CreateAddressResponse) ProtoMessage() {}
 
 func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8171,7 +8495,7 @@ func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressResponse.ProtoReflect.Descriptor instead.
 func (*CreateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *CreateAddressResponse) GetAddress() *Address {
@@ -8192,7 +8516,7 @@ type UpdateAddressRequest struct {
 
 func (x *UpdateAddressRequest) Reset() {
 	*x = UpdateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8204,7 +8528,7 @@ func (x *UpdateAddressRequest) String() string {
 func (*UpdateAddressRequest) ProtoMessage() {}
 
 func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8217,7 +8541,7 @@ func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressRequest.ProtoReflect.Descriptor instead.
 func (*UpdateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *UpdateAddressRequest) GetRef() string {
@@ -8250,7 +8574,7 @@ type UpdateAddressResponse struct {
 
 func (x *UpdateAddressResponse) Reset() {
 	*x = UpdateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8262,7 +8586,7 @@ func (x *UpdateAddressResponse) String() string {
 func (*UpdateAddressResponse) ProtoMessage() {}
 
 func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8275,7 +8599,7 @@ func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressResponse.ProtoReflect.Descriptor instead.
 func (*UpdateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *UpdateAddressResponse) GetAddress() *Address {
@@ -8295,7 +8619,7 @@ type MoveAddressRequest struct {
 
 func (x *MoveAddressRequest) Reset() {
 	*x = MoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8307,7 +8631,7 @@ func (x *MoveAddressRequest) String() string {
 func (*MoveAddressRequest) ProtoMessage() {}
 
 func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8320,7 +8644,7 @@ func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*MoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *MoveAddressRequest) GetRef() string {
@@ -8346,7 +8670,7 @@ type MoveAddressResponse struct {
 
 func (x *MoveAddressResponse) Reset() {
 	*x = MoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8358,7 +8682,7 @@ func (x *MoveAddressResponse) String() string {
 func (*MoveAddressResponse) ProtoMessage() {}
 
 func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8371,7 +8695,7 @@ func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*MoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *MoveAddressResponse) GetAddress() *Address {
@@ -8390,7 +8714,7 @@ type ListAddressesRequest struct {
 
 func (x *ListAddressesRequest) Reset() {
 	*x = ListAddressesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8402,7 +8726,7 @@ func (x *ListAddressesRequest) String() string {
 func (*ListAddressesRequest) ProtoMessage() {}
 
 func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8415,7 +8739,7 @@ func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesRequest.ProtoReflect.Descriptor instead.
 func (*ListAddressesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListAddressesRequest) GetRefs() []string {
@@ -8434,7 +8758,7 @@ type ListAddressesResponse struct {
 
 func (x *ListAddressesResponse) Reset() {
 	*x = ListAddressesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8446,7 +8770,7 @@ func (x *ListAddressesResponse) String() string {
 func (*ListAddressesResponse) ProtoMessage() {}
 
 func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8459,7 +8783,7 @@ func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesResponse.ProtoReflect.Descriptor instead.
 func (*ListAddressesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ListAddressesResponse) GetAddresses() []*Address {
@@ -8478,7 +8802,7 @@ type RemoveAddressRequest struct {
 
 func (x *RemoveAddressRequest) Reset() {
 	*x = RemoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8490,7 +8814,7 @@ func (x *RemoveAddressRequest) String() string {
 func (*RemoveAddressRequest) ProtoMessage() {}
 
 func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8503,7 +8827,7 @@ func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*RemoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *RemoveAddressRequest) GetRef() string {
@@ -8521,7 +8845,7 @@ type RemoveAddressResponse struct {
 
 func (x *RemoveAddressResponse) Reset() {
 	*x = RemoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8533,7 +8857,7 @@ func (x *RemoveAddressResponse) String() string {
 func (*RemoveAddressResponse) ProtoMessage() {}
 
 func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8546,7 +8870,7 @@ func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*RemoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 // ConnectNetwork attaches a running task or service, which goes on running.
@@ -8555,17 +8879,18 @@ type ConnectNetworkRequest struct {
 	Network       string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"` // ID or name
 	Target        string                 `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`   // task or service, ID or name
 	Aliases       []string               `protobuf:"bytes,3,rep,name=aliases,proto3" json:"aliases,omitempty"`
-	Addrs         []string               `protobuf:"bytes,4,rep,name=addrs,proto3" json:"addrs,omitempty"` // of the task, or virtual ones of the service
-	Iface         string                 `protobuf:"bytes,5,opt,name=iface,proto3" json:"iface,omitempty"` // of a task: its name there; empty: chosen
-	Mac           string                 `protobuf:"bytes,6,opt,name=mac,proto3" json:"mac,omitempty"`     // of a task; empty: chosen
-	Links         []string               `protobuf:"bytes,7,rep,name=links,proto3" json:"links,omitempty"` // of a task: TARGET:ALIAS
+	Addrs         []string               `protobuf:"bytes,4,rep,name=addrs,proto3" json:"addrs,omitempty"`   // of the task, or virtual ones of the service
+	Iface         string                 `protobuf:"bytes,5,opt,name=iface,proto3" json:"iface,omitempty"`   // of a task: its name there; empty: chosen
+	Mac           string                 `protobuf:"bytes,6,opt,name=mac,proto3" json:"mac,omitempty"`       // of a task; empty: chosen
+	Links         []string               `protobuf:"bytes,7,rep,name=links,proto3" json:"links,omitempty"`   // of a task: TARGET:ALIAS
+	Amend         bool                   `protobuf:"varint,20,opt,name=amend,proto3" json:"amend,omitempty"` // a container that doesn't run, and is on the network already, gets these settings there
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConnectNetworkRequest) Reset() {
 	*x = ConnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8577,7 +8902,7 @@ func (x *ConnectNetworkRequest) String() string {
 func (*ConnectNetworkRequest) ProtoMessage() {}
 
 func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8590,7 +8915,7 @@ func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ConnectNetworkRequest) GetNetwork() string {
@@ -8642,6 +8967,13 @@ func (x *ConnectNetworkRequest) GetLinks() []string {
 	return nil
 }
 
+func (x *ConnectNetworkRequest) GetAmend() bool {
+	if x != nil {
+		return x.Amend
+	}
+	return false
+}
+
 type ConnectNetworkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -8652,7 +8984,7 @@ type ConnectNetworkResponse struct {
 
 func (x *ConnectNetworkResponse) Reset() {
 	*x = ConnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8664,7 +8996,7 @@ func (x *ConnectNetworkResponse) String() string {
 func (*ConnectNetworkResponse) ProtoMessage() {}
 
 func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8677,7 +9009,7 @@ func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ConnectNetworkResponse) GetTask() *Task {
@@ -8704,7 +9036,7 @@ type DisconnectNetworkRequest struct {
 
 func (x *DisconnectNetworkRequest) Reset() {
 	*x = DisconnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8716,7 +9048,7 @@ func (x *DisconnectNetworkRequest) String() string {
 func (*DisconnectNetworkRequest) ProtoMessage() {}
 
 func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8729,7 +9061,7 @@ func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *DisconnectNetworkRequest) GetNetwork() string {
@@ -8756,7 +9088,7 @@ type DisconnectNetworkResponse struct {
 
 func (x *DisconnectNetworkResponse) Reset() {
 	*x = DisconnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8768,7 +9100,7 @@ func (x *DisconnectNetworkResponse) String() string {
 func (*DisconnectNetworkResponse) ProtoMessage() {}
 
 func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8781,7 +9113,7 @@ func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *DisconnectNetworkResponse) GetTask() *Task {
@@ -8812,7 +9144,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8824,7 +9156,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8837,7 +9169,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *WatchRequest) GetServices() []string {
@@ -8890,7 +9222,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8902,7 +9234,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8915,7 +9247,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *WatchResponse) GetServices() []*Service {
@@ -8963,7 +9295,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8975,7 +9307,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8988,7 +9320,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *EventsRequest) GetSinceMs() int64 {
@@ -9021,7 +9353,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9033,7 +9365,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9046,7 +9378,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Event) GetAtMs() int64 {
@@ -9117,7 +9449,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9129,7 +9461,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9142,7 +9474,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
@@ -9168,7 +9500,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9180,7 +9512,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9193,7 +9525,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *CreateServiceResponse) GetService() *Service {
@@ -9221,7 +9553,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9233,7 +9565,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9246,7 +9578,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *UpdateServiceRequest) GetRef() string {
@@ -9314,7 +9646,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9326,7 +9658,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9339,7 +9671,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *UpdateServiceResponse) GetService() *Service {
@@ -9358,7 +9690,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9370,7 +9702,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9383,7 +9715,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ListServicesRequest) GetRefs() []string {
@@ -9402,7 +9734,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9414,7 +9746,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9427,7 +9759,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -9446,7 +9778,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9458,7 +9790,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9471,7 +9803,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *RemoveServiceRequest) GetRef() string {
@@ -9489,7 +9821,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9501,7 +9833,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9514,7 +9846,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 type CreateTaskRequest struct {
@@ -9533,7 +9865,7 @@ type CreateTaskRequest struct {
 
 func (x *CreateTaskRequest) Reset() {
 	*x = CreateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9545,7 +9877,7 @@ func (x *CreateTaskRequest) String() string {
 func (*CreateTaskRequest) ProtoMessage() {}
 
 func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9558,7 +9890,7 @@ func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskRequest.ProtoReflect.Descriptor instead.
 func (*CreateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *CreateTaskRequest) GetName() string {
@@ -9626,7 +9958,7 @@ type CreateTaskResponse struct {
 
 func (x *CreateTaskResponse) Reset() {
 	*x = CreateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9638,7 +9970,7 @@ func (x *CreateTaskResponse) String() string {
 func (*CreateTaskResponse) ProtoMessage() {}
 
 func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9651,7 +9983,7 @@ func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskResponse.ProtoReflect.Descriptor instead.
 func (*CreateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *CreateTaskResponse) GetTask() *Task {
@@ -9673,7 +10005,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9685,7 +10017,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9698,7 +10030,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListTasksRequest) GetRefs() []string {
@@ -9738,7 +10070,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9750,7 +10082,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9763,7 +10095,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -9784,7 +10116,7 @@ type StopTaskRequest struct {
 
 func (x *StopTaskRequest) Reset() {
 	*x = StopTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9796,7 +10128,7 @@ func (x *StopTaskRequest) String() string {
 func (*StopTaskRequest) ProtoMessage() {}
 
 func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9809,7 +10141,7 @@ func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
 func (*StopTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *StopTaskRequest) GetRef() string {
@@ -9841,7 +10173,7 @@ type StopTaskResponse struct {
 
 func (x *StopTaskResponse) Reset() {
 	*x = StopTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9853,7 +10185,7 @@ func (x *StopTaskResponse) String() string {
 func (*StopTaskResponse) ProtoMessage() {}
 
 func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9866,7 +10198,7 @@ func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
 func (*StopTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 type StartTaskRequest struct {
@@ -9882,7 +10214,7 @@ type StartTaskRequest struct {
 
 func (x *StartTaskRequest) Reset() {
 	*x = StartTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9894,7 +10226,7 @@ func (x *StartTaskRequest) String() string {
 func (*StartTaskRequest) ProtoMessage() {}
 
 func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9907,7 +10239,7 @@ func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *StartTaskRequest) GetRef() string {
@@ -9954,7 +10286,7 @@ type StartTaskResponse struct {
 
 func (x *StartTaskResponse) Reset() {
 	*x = StartTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9966,7 +10298,7 @@ func (x *StartTaskResponse) String() string {
 func (*StartTaskResponse) ProtoMessage() {}
 
 func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9979,7 +10311,7 @@ func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *StartTaskResponse) GetTask() *Task {
@@ -9999,7 +10331,7 @@ type RenameTaskRequest struct {
 
 func (x *RenameTaskRequest) Reset() {
 	*x = RenameTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10011,7 +10343,7 @@ func (x *RenameTaskRequest) String() string {
 func (*RenameTaskRequest) ProtoMessage() {}
 
 func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10024,7 +10356,7 @@ func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskRequest.ProtoReflect.Descriptor instead.
 func (*RenameTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RenameTaskRequest) GetRef() string {
@@ -10050,7 +10382,7 @@ type RenameTaskResponse struct {
 
 func (x *RenameTaskResponse) Reset() {
 	*x = RenameTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10062,7 +10394,7 @@ func (x *RenameTaskResponse) String() string {
 func (*RenameTaskResponse) ProtoMessage() {}
 
 func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10075,7 +10407,7 @@ func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskResponse.ProtoReflect.Descriptor instead.
 func (*RenameTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *RenameTaskResponse) GetTask() *Task {
@@ -10099,7 +10431,7 @@ type UpdateTaskRequest struct {
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10111,7 +10443,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10124,7 +10456,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *UpdateTaskRequest) GetRef() string {
@@ -10180,7 +10512,7 @@ type ListAttachableRequest struct {
 
 func (x *ListAttachableRequest) Reset() {
 	*x = ListAttachableRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10192,7 +10524,7 @@ func (x *ListAttachableRequest) String() string {
 func (*ListAttachableRequest) ProtoMessage() {}
 
 func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10205,7 +10537,7 @@ func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ListAttachableRequest) GetNode() string {
@@ -10239,7 +10571,7 @@ type ListAttachableResponse struct {
 
 func (x *ListAttachableResponse) Reset() {
 	*x = ListAttachableResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10251,7 +10583,7 @@ func (x *ListAttachableResponse) String() string {
 func (*ListAttachableResponse) ProtoMessage() {}
 
 func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10264,7 +10596,7 @@ func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListAttachableResponse) GetNetworks() []*Network {
@@ -10293,7 +10625,7 @@ type ListAttachedRequest struct {
 
 func (x *ListAttachedRequest) Reset() {
 	*x = ListAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10305,7 +10637,7 @@ func (x *ListAttachedRequest) String() string {
 func (*ListAttachedRequest) ProtoMessage() {}
 
 func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10318,7 +10650,7 @@ func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListAttachedRequest) GetNode() string {
@@ -10358,7 +10690,7 @@ type ListAttachedResponse struct {
 
 func (x *ListAttachedResponse) Reset() {
 	*x = ListAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10370,7 +10702,7 @@ func (x *ListAttachedResponse) String() string {
 func (*ListAttachedResponse) ProtoMessage() {}
 
 func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10383,7 +10715,7 @@ func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListAttachedResponse) GetTasks() []*Task {
@@ -10412,7 +10744,7 @@ type ChangeAttachedRequest struct {
 
 func (x *ChangeAttachedRequest) Reset() {
 	*x = ChangeAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10424,7 +10756,7 @@ func (x *ChangeAttachedRequest) String() string {
 func (*ChangeAttachedRequest) ProtoMessage() {}
 
 func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10437,7 +10769,7 @@ func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ChangeAttachedRequest) GetNode() string {
@@ -10558,7 +10890,7 @@ type ChangeAttachedResponse struct {
 
 func (x *ChangeAttachedResponse) Reset() {
 	*x = ChangeAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10570,7 +10902,7 @@ func (x *ChangeAttachedResponse) String() string {
 func (*ChangeAttachedResponse) ProtoMessage() {}
 
 func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10583,7 +10915,7 @@ func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ChangeAttachedResponse) GetTask() *Task {
@@ -10611,7 +10943,7 @@ type OfferAddressRequest struct {
 
 func (x *OfferAddressRequest) Reset() {
 	*x = OfferAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10623,7 +10955,7 @@ func (x *OfferAddressRequest) String() string {
 func (*OfferAddressRequest) ProtoMessage() {}
 
 func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10636,7 +10968,7 @@ func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
 func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *OfferAddressRequest) GetNode() string {
@@ -10669,7 +11001,7 @@ type OfferAddressResponse struct {
 
 func (x *OfferAddressResponse) Reset() {
 	*x = OfferAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10681,7 +11013,7 @@ func (x *OfferAddressResponse) String() string {
 func (*OfferAddressResponse) ProtoMessage() {}
 
 func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10694,7 +11026,7 @@ func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
 func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *OfferAddressResponse) GetAddr() string {
@@ -10719,7 +11051,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10731,7 +11063,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10744,7 +11076,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Attached) GetId() string {
@@ -10798,7 +11130,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10810,7 +11142,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10823,7 +11155,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -10842,7 +11174,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10854,7 +11186,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10867,7 +11199,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -10886,7 +11218,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10898,7 +11230,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10911,7 +11243,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -10935,7 +11267,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10947,7 +11279,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10960,7 +11292,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -11014,7 +11346,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11026,7 +11358,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11039,7 +11371,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -11059,7 +11391,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11071,7 +11403,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11084,7 +11416,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -11109,7 +11441,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11121,7 +11453,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11134,7 +11466,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 type JoinNodeRequest struct {
@@ -11149,7 +11481,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11161,7 +11493,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11174,7 +11506,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -11219,7 +11551,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11231,7 +11563,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11244,7 +11576,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -11289,6 +11621,111 @@ func (x *JoinNodeResponse) GetLock() *Lock {
 	return nil
 }
 
+// AdoptRequest has the containers and bridge networks that a node had before it joined.
+type AdoptRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID, the caller's own
+	Networks      []*Network             `protobuf:"bytes,2,rep,name=networks,proto3" json:"networks,omitempty"`
+	Tasks         []*Task                `protobuf:"bytes,3,rep,name=tasks,proto3" json:"tasks,omitempty"` // those on no network of the request get the network default
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdoptRequest) Reset() {
+	*x = AdoptRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdoptRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdoptRequest) ProtoMessage() {}
+
+func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdoptRequest.ProtoReflect.Descriptor instead.
+func (*AdoptRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+}
+
+func (x *AdoptRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *AdoptRequest) GetNetworks() []*Network {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *AdoptRequest) GetTasks() []*Task {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+type AdoptResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tasks         []*Task                `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdoptResponse) Reset() {
+	*x = AdoptResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdoptResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdoptResponse) ProtoMessage() {}
+
+func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdoptResponse.ProtoReflect.Descriptor instead.
+func (*AdoptResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+}
+
+func (x *AdoptResponse) GetTasks() []*Task {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
 // Certificate is a node's, and what it is to trust.
 type Certificate struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -11300,7 +11737,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11312,7 +11749,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11325,7 +11762,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -11353,7 +11790,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11365,7 +11802,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11378,7 +11815,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -11398,7 +11835,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11410,7 +11847,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11423,7 +11860,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -11451,7 +11888,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11463,7 +11900,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11476,7 +11913,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Lock) GetKey() string {
@@ -11503,7 +11940,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11515,7 +11952,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11528,7 +11965,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -11546,7 +11983,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11558,7 +11995,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11571,7 +12008,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 type ShowTokenRequest struct {
@@ -11583,7 +12020,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11595,7 +12032,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11608,7 +12045,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -11629,7 +12066,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11641,7 +12078,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11654,7 +12091,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -11687,7 +12124,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11699,7 +12136,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11712,7 +12149,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -11731,7 +12168,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11743,7 +12180,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11756,7 +12193,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -11774,7 +12211,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11786,7 +12223,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11799,7 +12236,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 type ShowCAResponse struct {
@@ -11815,7 +12252,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11827,7 +12264,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11840,7 +12277,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -11887,7 +12324,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11899,7 +12336,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11912,7 +12349,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -11931,7 +12368,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11943,7 +12380,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11956,7 +12393,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -11974,7 +12411,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11986,7 +12423,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11999,7 +12436,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 type RotateCAResponse struct {
@@ -12011,7 +12448,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12023,7 +12460,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12036,7 +12473,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -12055,7 +12492,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12067,7 +12504,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12080,7 +12517,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -12101,7 +12538,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12113,7 +12550,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12126,7 +12563,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -12159,7 +12596,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12171,7 +12608,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12184,7 +12621,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -12203,7 +12640,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12215,7 +12652,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12228,7 +12665,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -12250,7 +12687,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12262,7 +12699,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12275,7 +12712,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -12315,7 +12752,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12327,7 +12764,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12340,7 +12777,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -12363,7 +12800,7 @@ type ReplaceBlobRequest struct {
 
 func (x *ReplaceBlobRequest) Reset() {
 	*x = ReplaceBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12375,7 +12812,7 @@ func (x *ReplaceBlobRequest) String() string {
 func (*ReplaceBlobRequest) ProtoMessage() {}
 
 func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12388,7 +12825,7 @@ func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ReplaceBlobRequest) GetBlob() *Blob {
@@ -12414,7 +12851,7 @@ type ReplaceBlobResponse struct {
 
 func (x *ReplaceBlobResponse) Reset() {
 	*x = ReplaceBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12426,7 +12863,7 @@ func (x *ReplaceBlobResponse) String() string {
 func (*ReplaceBlobResponse) ProtoMessage() {}
 
 func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12439,7 +12876,7 @@ func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ReplaceBlobResponse) GetBlob() *Blob {
@@ -12459,7 +12896,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12471,7 +12908,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12484,7 +12921,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -12510,7 +12947,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12522,7 +12959,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12535,7 +12972,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -12555,7 +12992,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12567,7 +13004,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12580,7 +13017,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -12605,7 +13042,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12617,7 +13054,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12630,7 +13067,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 type TaskBlobsRequest struct {
@@ -12643,7 +13080,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12655,7 +13092,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12668,7 +13105,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -12694,7 +13131,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12706,7 +13143,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12719,7 +13156,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -12740,7 +13177,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12752,7 +13189,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12765,7 +13202,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *RenewLeasesRequest) GetNode() string {
@@ -12799,7 +13236,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12811,7 +13248,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12824,7 +13261,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []string {
@@ -12857,7 +13294,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12869,7 +13306,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12882,7 +13319,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
@@ -12945,7 +13382,7 @@ type CheckChangesRequest struct {
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12957,7 +13394,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12970,7 +13407,7 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
@@ -12989,7 +13426,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13001,7 +13438,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13014,7 +13451,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -13036,7 +13473,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13048,7 +13485,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13061,7 +13498,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -13120,7 +13557,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13132,7 +13569,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13145,7 +13582,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -13273,7 +13710,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13285,7 +13722,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13298,7 +13735,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -13340,7 +13777,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13352,7 +13789,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13365,7 +13802,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -13439,14 +13876,15 @@ type ReportRequest struct {
 	Addresses      []*AddressState          `protobuf:"bytes,70,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	ListenAddr     string                   `protobuf:"bytes,71,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"` // see NodeInfo
 	DataPathAddr   string                   `protobuf:"bytes,72,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`
-	Broken         []*ReportRequest_Fault   `protobuf:"bytes,73,rep,name=broken,proto3" json:"broken,omitempty"` // networks that the node can't carry; without an object: all
+	Locked         bool                     `protobuf:"varint,74,opt,name=locked,proto3" json:"locked,omitempty"` // its manager's store is encrypted
+	Broken         []*ReportRequest_Fault   `protobuf:"bytes,73,rep,name=broken,proto3" json:"broken,omitempty"`  // networks that the node can't carry; without an object: all
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13458,7 +13896,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13471,7 +13909,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -13726,6 +14164,13 @@ func (x *ReportRequest) GetDataPathAddr() string {
 	return ""
 }
 
+func (x *ReportRequest) GetLocked() bool {
+	if x != nil {
+		return x.Locked
+	}
+	return false
+}
+
 func (x *ReportRequest) GetBroken() []*ReportRequest_Fault {
 	if x != nil {
 		return x.Broken
@@ -13745,7 +14190,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13757,7 +14202,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13770,7 +14215,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *HeldImage) GetName() string {
@@ -13811,7 +14256,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13823,7 +14268,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13836,7 +14281,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -13863,7 +14308,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13875,7 +14320,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13888,7 +14333,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -13914,7 +14359,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13926,7 +14371,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13939,7 +14384,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -13966,7 +14411,7 @@ type ImageNeed struct {
 
 func (x *ImageNeed) Reset() {
 	*x = ImageNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13978,7 +14423,7 @@ func (x *ImageNeed) String() string {
 func (*ImageNeed) ProtoMessage() {}
 
 func (x *ImageNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13991,7 +14436,7 @@ func (x *ImageNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageNeed.ProtoReflect.Descriptor instead.
 func (*ImageNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ImageNeed) GetKey() string {
@@ -14053,7 +14498,7 @@ type CheckImagesRequest struct {
 
 func (x *CheckImagesRequest) Reset() {
 	*x = CheckImagesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14065,7 +14510,7 @@ func (x *CheckImagesRequest) String() string {
 func (*CheckImagesRequest) ProtoMessage() {}
 
 func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14078,7 +14523,7 @@ func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesRequest.ProtoReflect.Descriptor instead.
 func (*CheckImagesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *CheckImagesRequest) GetNode() string {
@@ -14104,7 +14549,7 @@ type CheckImagesResponse struct {
 
 func (x *CheckImagesResponse) Reset() {
 	*x = CheckImagesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14116,7 +14561,7 @@ func (x *CheckImagesResponse) String() string {
 func (*CheckImagesResponse) ProtoMessage() {}
 
 func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14129,7 +14574,7 @@ func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesResponse.ProtoReflect.Descriptor instead.
 func (*CheckImagesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *CheckImagesResponse) GetNeeds() []*ImageNeed {
@@ -14147,7 +14592,7 @@ type ListImageNeedsRequest struct {
 
 func (x *ListImageNeedsRequest) Reset() {
 	*x = ListImageNeedsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14159,7 +14604,7 @@ func (x *ListImageNeedsRequest) String() string {
 func (*ListImageNeedsRequest) ProtoMessage() {}
 
 func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14172,7 +14617,7 @@ func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 type ListImageNeedsResponse struct {
@@ -14184,7 +14629,7 @@ type ListImageNeedsResponse struct {
 
 func (x *ListImageNeedsResponse) Reset() {
 	*x = ListImageNeedsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14196,7 +14641,7 @@ func (x *ListImageNeedsResponse) String() string {
 func (*ListImageNeedsResponse) ProtoMessage() {}
 
 func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14209,7 +14654,7 @@ func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ListImageNeedsResponse) GetNeeds() []*ImageNeed {
@@ -14231,7 +14676,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14243,7 +14688,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14256,7 +14701,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -14295,7 +14740,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14307,7 +14752,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14320,7 +14765,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -14386,7 +14831,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14398,7 +14843,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14411,7 +14856,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -14522,7 +14967,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14534,7 +14979,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14547,7 +14992,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -14675,7 +15120,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14687,7 +15132,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14700,7 +15145,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -14762,7 +15207,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14774,7 +15219,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14787,7 +15232,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -14818,7 +15263,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14830,7 +15275,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14843,7 +15288,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -14901,7 +15346,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14913,7 +15358,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14926,7 +15371,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -14973,7 +15418,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14985,7 +15430,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14998,7 +15443,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -15024,7 +15469,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15036,7 +15481,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15049,7 +15494,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -15123,7 +15568,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15135,7 +15580,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15148,7 +15593,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -15209,7 +15654,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15221,7 +15666,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15234,7 +15679,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -15253,7 +15698,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15265,7 +15710,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15278,7 +15723,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -15297,7 +15742,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15309,7 +15754,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15322,7 +15767,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -15344,7 +15789,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15356,7 +15801,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15369,7 +15814,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -15401,7 +15846,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15413,7 +15858,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15426,7 +15871,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 type FlowsResponse struct {
@@ -15439,7 +15884,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15451,7 +15896,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15464,7 +15909,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -15497,7 +15942,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15509,7 +15954,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15522,7 +15967,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -15596,7 +16041,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15608,7 +16053,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15621,7 +16066,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -15718,7 +16163,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15730,7 +16175,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15743,7 +16188,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -15769,7 +16214,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15781,7 +16226,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15794,7 +16239,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -15818,7 +16263,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15830,7 +16275,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15843,7 +16288,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -15907,7 +16352,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15919,7 +16364,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15932,7 +16377,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -16062,7 +16507,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16074,7 +16519,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16087,7 +16532,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 type TasksResponse struct {
@@ -16099,7 +16544,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16111,7 +16556,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16124,7 +16569,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -16144,7 +16589,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16156,7 +16601,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16169,7 +16614,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -16197,7 +16642,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16209,7 +16654,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16222,7 +16667,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -16274,7 +16719,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16286,7 +16731,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16299,7 +16744,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -16423,7 +16868,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16435,7 +16880,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16448,7 +16893,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -16466,7 +16911,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16478,7 +16923,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16491,7 +16936,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 type RegistryLoginRequest struct {
@@ -16503,7 +16948,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16515,7 +16960,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16528,7 +16973,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -16546,7 +16991,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16558,7 +17003,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16571,7 +17016,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 type VolumeKeepRequest struct {
@@ -16583,7 +17028,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16595,7 +17040,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16608,7 +17053,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -16626,7 +17071,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16638,7 +17083,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16651,7 +17096,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 type StatsRequest struct {
@@ -16664,7 +17109,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16676,7 +17121,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16689,7 +17134,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -16718,7 +17163,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16730,7 +17175,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16743,7 +17188,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -16783,7 +17228,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16795,7 +17240,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16808,7 +17253,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -16829,7 +17274,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16841,7 +17286,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16854,7 +17299,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -16894,7 +17339,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16906,7 +17351,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16919,7 +17364,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -17018,7 +17463,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17030,7 +17475,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17043,7 +17488,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -17068,7 +17513,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17080,7 +17525,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17093,7 +17538,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 type ExecResponse struct {
@@ -17110,7 +17555,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17122,7 +17567,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17135,7 +17580,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -17207,7 +17652,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17219,7 +17664,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17232,7 +17677,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -17285,7 +17730,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17297,7 +17742,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17310,7 +17755,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -17374,7 +17819,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17386,7 +17831,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17399,7 +17844,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *CopySource) GetPath() string {
@@ -17437,7 +17882,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17449,7 +17894,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17462,7 +17907,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -17537,7 +17982,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17549,7 +17994,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17562,7 +18007,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -17656,7 +18101,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17668,7 +18113,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17681,7 +18126,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *ForwardRequest) GetTask() string {
@@ -17723,7 +18168,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17735,7 +18180,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17748,7 +18193,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -17776,7 +18221,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17788,7 +18233,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17801,7 +18246,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -17833,7 +18278,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17845,7 +18290,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17858,7 +18303,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
 }
 
 type PauseRequest struct {
@@ -17871,7 +18316,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17883,7 +18328,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17896,7 +18341,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -17921,7 +18366,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17933,7 +18378,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17946,7 +18391,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
 }
 
 type LimitRequest struct {
@@ -17959,7 +18404,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17971,7 +18416,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17984,7 +18429,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -18009,7 +18454,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18021,7 +18466,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18034,7 +18479,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
 }
 
 type ChangesRequest struct {
@@ -18046,7 +18491,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18058,7 +18503,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18071,7 +18516,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -18090,7 +18535,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18102,7 +18547,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18115,7 +18560,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -18134,7 +18579,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18146,7 +18591,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18159,7 +18604,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -18178,7 +18623,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18190,7 +18635,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18203,7 +18648,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -18227,7 +18672,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18239,7 +18684,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18252,7 +18697,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -18306,7 +18751,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18318,7 +18763,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18331,7 +18776,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -18351,7 +18796,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18363,7 +18808,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18376,7 +18821,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -18402,7 +18847,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18414,7 +18859,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18427,7 +18872,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -18446,7 +18891,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18458,7 +18903,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18471,7 +18916,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -18490,7 +18935,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18502,7 +18947,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18515,7 +18960,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -18533,7 +18978,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18545,7 +18990,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18558,7 +19003,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
 }
 
 type SaveSnapshotResponse struct {
@@ -18570,7 +19015,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18582,7 +19027,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18595,7 +19040,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -18622,7 +19067,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18634,7 +19079,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18647,7 +19092,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *Image) GetName() string {
@@ -18721,7 +19166,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18733,7 +19178,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18746,7 +19191,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
 }
 
 type ImageListResponse struct {
@@ -18759,7 +19204,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18771,7 +19216,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18784,7 +19229,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -18812,7 +19257,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18824,7 +19269,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18837,7 +19282,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -18874,7 +19319,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18886,7 +19331,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18899,7 +19344,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -18950,7 +19395,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18962,7 +19407,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18975,7 +19420,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -19016,7 +19461,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19028,7 +19473,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19041,7 +19486,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -19069,7 +19514,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19081,7 +19526,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19094,7 +19539,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -19128,7 +19573,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19140,7 +19585,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19153,7 +19598,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -19184,7 +19629,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19196,7 +19641,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19209,7 +19654,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -19251,7 +19696,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19263,7 +19708,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19276,7 +19721,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -19310,7 +19755,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19322,7 +19767,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19335,7 +19780,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -19364,7 +19809,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19376,7 +19821,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19389,7 +19834,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -19429,7 +19874,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19441,7 +19886,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19454,7 +19899,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -19474,7 +19919,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19486,7 +19931,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19499,7 +19944,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -19526,7 +19971,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19538,7 +19983,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19551,7 +19996,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -19577,7 +20022,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19589,7 +20034,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19602,7 +20047,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -19623,7 +20068,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19635,7 +20080,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19648,7 +20093,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -19673,7 +20118,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19685,7 +20130,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19698,7 +20143,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
 }
 
 type ImageSaveRequest struct {
@@ -19710,7 +20155,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19722,7 +20167,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19735,7 +20180,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -19754,7 +20199,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19766,7 +20211,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19779,7 +20224,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -19801,7 +20246,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19813,7 +20258,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19826,7 +20271,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -19870,7 +20315,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19882,7 +20327,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19895,7 +20340,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -19944,7 +20389,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19956,7 +20401,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19969,7 +20414,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -20011,7 +20456,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20023,7 +20468,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20036,7 +20481,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
 }
 
 func (x *Volume) GetName() string {
@@ -20119,7 +20564,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20131,7 +20576,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20144,7 +20589,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
 }
 
 func (x *VolumeListRequest) GetNeeds() bool {
@@ -20174,7 +20619,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20186,7 +20631,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20199,7 +20644,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -20249,7 +20694,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20261,7 +20706,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20274,7 +20719,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -20314,7 +20759,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20326,7 +20771,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20339,7 +20784,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -20359,7 +20804,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20371,7 +20816,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20384,7 +20829,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -20409,7 +20854,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20421,7 +20866,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20434,7 +20879,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
 }
 
 type VolumeExportRequest struct {
@@ -20447,7 +20892,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20459,7 +20904,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20472,7 +20917,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -20501,7 +20946,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20513,7 +20958,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20526,7 +20971,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -20567,7 +21012,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20579,7 +21024,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20592,7 +21037,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -20617,7 +21062,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20629,7 +21074,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20642,7 +21087,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
 }
 
 type VolumeReadRequest struct {
@@ -20658,7 +21103,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20670,7 +21115,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20683,7 +21128,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -20731,7 +21176,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20743,7 +21188,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20756,7 +21201,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -20785,7 +21230,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20797,7 +21242,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20810,7 +21255,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -20844,7 +21289,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20856,7 +21301,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20869,7 +21314,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -20887,7 +21332,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20899,7 +21344,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20912,7 +21357,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
 }
 
 type InfoRequest struct {
@@ -20923,7 +21368,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20935,7 +21380,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20948,7 +21393,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
 }
 
 type InfoResponse struct {
@@ -20964,30 +21409,31 @@ type InfoResponse struct {
 	Limits         string                 `protobuf:"bytes,42,opt,name=limits,proto3" json:"limits,omitempty"` // how limits are kept: control groups, or why not
 	DataDir        string                 `protobuf:"bytes,7,opt,name=data_dir,json=dataDir,proto3" json:"data_dir,omitempty"`
 	// Of the node's certificate; absent without one.
-	CertificateFromMs int64    `protobuf:"varint,8,opt,name=certificate_from_ms,json=certificateFromMs,proto3" json:"certificate_from_ms,omitempty"`
-	CertificateEndMs  int64    `protobuf:"varint,9,opt,name=certificate_end_ms,json=certificateEndMs,proto3" json:"certificate_end_ms,omitempty"`
-	CertificateRole   string   `protobuf:"bytes,10,opt,name=certificate_role,json=certificateRole,proto3" json:"certificate_role,omitempty"`
-	Ca                string   `protobuf:"bytes,11,opt,name=ca,proto3" json:"ca,omitempty"`                                                 // digest of the root that signed it
-	Roots             []string `protobuf:"bytes,12,rep,name=roots,proto3" json:"roots,omitempty"`                                           // digests of all that it trusts
-	Problems          []string `protobuf:"bytes,13,rep,name=problems,proto3" json:"problems,omitempty"`                                     // what a person should know of this node at once
-	Level             int32    `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`                                          // feature level of this build
-	ClusterLevel      int32    `protobuf:"varint,15,opt,name=cluster_level,json=clusterLevel,proto3" json:"cluster_level,omitempty"`        // of the cluster, as this node heard last; 0: it has none yet
-	Waiting           []string `protobuf:"bytes,16,rep,name=waiting,proto3" json:"waiting,omitempty"`                                       // for the cluster to have this build's level: "node2 runs level 1 (v1.2)"
-	LevelBrings       string   `protobuf:"bytes,17,opt,name=level_brings,json=levelBrings,proto3" json:"level_brings,omitempty"`            // what that level brings
-	Locked            bool     `protobuf:"varint,18,opt,name=locked,proto3" json:"locked,omitempty"`                                        // this manager waits for the unlock key
-	FastPath          bool     `protobuf:"varint,50,opt,name=fast_path,json=fastPath,proto3" json:"fast_path,omitempty"`                    // packets of established connections pass by the rules
-	FastPathReason    string   `protobuf:"bytes,51,opt,name=fast_path_reason,json=fastPathReason,proto3" json:"fast_path_reason,omitempty"` // why, or why not
-	Encryption        string   `protobuf:"bytes,52,opt,name=encryption,proto3" json:"encryption,omitempty"`                                 // how encrypted networks work here, or why not
-	Solo              bool     `protobuf:"varint,53,opt,name=solo,proto3" json:"solo,omitempty"`                                            // it is in no cluster, and keeps containers of its own: see InitRequest
-	VolumePlugins     []string `protobuf:"bytes,54,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"`      // see NodeInfo
-	Machine           *Machine `protobuf:"bytes,55,opt,name=machine,proto3" json:"machine,omitempty"`                                       // absent from older agents
+	CertificateFromMs int64       `protobuf:"varint,8,opt,name=certificate_from_ms,json=certificateFromMs,proto3" json:"certificate_from_ms,omitempty"`
+	CertificateEndMs  int64       `protobuf:"varint,9,opt,name=certificate_end_ms,json=certificateEndMs,proto3" json:"certificate_end_ms,omitempty"`
+	CertificateRole   string      `protobuf:"bytes,10,opt,name=certificate_role,json=certificateRole,proto3" json:"certificate_role,omitempty"`
+	Ca                string      `protobuf:"bytes,11,opt,name=ca,proto3" json:"ca,omitempty"`                                                 // digest of the root that signed it
+	Roots             []string    `protobuf:"bytes,12,rep,name=roots,proto3" json:"roots,omitempty"`                                           // digests of all that it trusts
+	Problems          []string    `protobuf:"bytes,13,rep,name=problems,proto3" json:"problems,omitempty"`                                     // what a person should know of this node at once
+	Level             int32       `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`                                          // feature level of this build
+	ClusterLevel      int32       `protobuf:"varint,15,opt,name=cluster_level,json=clusterLevel,proto3" json:"cluster_level,omitempty"`        // of the cluster, as this node heard last; 0: it has none yet
+	Waiting           []string    `protobuf:"bytes,16,rep,name=waiting,proto3" json:"waiting,omitempty"`                                       // for the cluster to have this build's level: "node2 runs level 1 (v1.2)"
+	LevelBrings       string      `protobuf:"bytes,17,opt,name=level_brings,json=levelBrings,proto3" json:"level_brings,omitempty"`            // what that level brings
+	Locked            bool        `protobuf:"varint,18,opt,name=locked,proto3" json:"locked,omitempty"`                                        // this manager waits for the unlock key
+	FastPath          bool        `protobuf:"varint,50,opt,name=fast_path,json=fastPath,proto3" json:"fast_path,omitempty"`                    // packets of established connections pass by the rules
+	FastPathReason    string      `protobuf:"bytes,51,opt,name=fast_path_reason,json=fastPathReason,proto3" json:"fast_path_reason,omitempty"` // why, or why not
+	Encryption        string      `protobuf:"bytes,52,opt,name=encryption,proto3" json:"encryption,omitempty"`                                 // how encrypted networks work here, or why not
+	Solo              bool        `protobuf:"varint,53,opt,name=solo,proto3" json:"solo,omitempty"`                                            // it is in no cluster, and keeps containers of its own: see InitRequest
+	VolumePlugins     []string    `protobuf:"bytes,54,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"`      // see NodeInfo
+	Machine           *Machine    `protobuf:"bytes,55,opt,name=machine,proto3" json:"machine,omitempty"`                                       // absent from older agents
+	Managers          []*NodeInfo `protobuf:"bytes,56,rep,name=managers,proto3" json:"managers,omitempty"`                                     // as this node knows them: ID, name, address and control port
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20999,7 +21445,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21012,7 +21458,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -21204,6 +21650,13 @@ func (x *InfoResponse) GetMachine() *Machine {
 	return nil
 }
 
+func (x *InfoResponse) GetManagers() []*NodeInfo {
+	if x != nil {
+		return x.Managers
+	}
+	return nil
+}
+
 // Machine is what an agent runs on.
 type Machine struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -21218,7 +21671,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21230,7 +21683,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21243,7 +21696,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
 }
 
 func (x *Machine) GetSystem() string {
@@ -21302,7 +21755,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21314,7 +21767,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21327,7 +21780,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -21422,7 +21875,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21434,7 +21887,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21447,7 +21900,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -21509,14 +21962,15 @@ type JoinRequest struct {
 	DataPathAddr  string                 `protobuf:"bytes,21,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`
 	ControlPort   int32                  `protobuf:"varint,22,opt,name=control_port,json=controlPort,proto3" json:"control_port,omitempty"`
 	// The node is in the cluster already, and only learns that one of its managers is at remote.
-	Rejoin        bool `protobuf:"varint,23,opt,name=rejoin,proto3" json:"rejoin,omitempty"`
+	Rejoin        bool   `protobuf:"varint,23,opt,name=rejoin,proto3" json:"rejoin,omitempty"`
+	Availability  string `protobuf:"bytes,24,opt,name=availability,proto3" json:"availability,omitempty"` // active (empty), pause or drain
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21528,7 +21982,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21541,7 +21995,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -21600,6 +22054,13 @@ func (x *JoinRequest) GetRejoin() bool {
 	return false
 }
 
+func (x *JoinRequest) GetAvailability() string {
+	if x != nil {
+		return x.Availability
+	}
+	return ""
+}
+
 type JoinResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -21610,7 +22071,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21622,7 +22083,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21635,7 +22096,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -21661,7 +22122,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21673,7 +22134,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21686,7 +22147,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -21704,7 +22165,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21716,7 +22177,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21729,7 +22190,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
 }
 
 type DoctorRequest struct {
@@ -21740,7 +22201,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21752,7 +22213,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21765,7 +22226,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
 }
 
 type DoctorResponse struct {
@@ -21778,7 +22239,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21790,7 +22251,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21803,7 +22264,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -21831,7 +22292,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21843,7 +22304,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21891,7 +22352,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21903,7 +22364,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21940,6 +22401,58 @@ func (x *ProxyChallengesResponse_Challenge) GetKeyAuthorization() string {
 	return ""
 }
 
+type NameScope_Private struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Network       string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"` // ID
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NameScope_Private) Reset() {
+	*x = NameScope_Private{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NameScope_Private) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NameScope_Private) ProtoMessage() {}
+
+func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NameScope_Private.ProtoReflect.Descriptor instead.
+func (*NameScope_Private) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44, 0}
+}
+
+func (x *NameScope_Private) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *NameScope_Private) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type AddressStatus_Obstacle struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -21950,7 +22463,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21962,7 +22475,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21975,7 +22488,7 @@ func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus_Obstacle.ProtoReflect.Descriptor instead.
 func (*AddressStatus_Obstacle) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102, 0}
 }
 
 func (x *AddressStatus_Obstacle) GetNode() string {
@@ -22004,7 +22517,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22016,7 +22529,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22029,7 +22542,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -22065,13 +22578,14 @@ type CheckChangesResponse_Result struct {
 	Code          uint32                 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"` // with which the change would be refused; 0: it would be made
 	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	ReplacesTasks bool                   `protobuf:"varint,3,opt,name=replaces_tasks,json=replacesTasks,proto3" json:"replaces_tasks,omitempty"` // of update_service
+	Warnings      []string               `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22083,7 +22597,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22096,7 +22610,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -22120,6 +22634,13 @@ func (x *CheckChangesResponse_Result) GetReplacesTasks() bool {
 	return false
 }
 
+func (x *CheckChangesResponse_Result) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type AssignmentsResponse_Hosts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Network       string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"` // ID
@@ -22130,7 +22651,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22142,7 +22663,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22155,7 +22676,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197, 0}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -22183,7 +22704,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22195,7 +22716,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22208,7 +22729,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194, 4}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200, 4}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -22248,7 +22769,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22260,7 +22781,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22273,7 +22794,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -22338,7 +22859,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22350,7 +22871,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22363,7 +22884,7 @@ func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Queued.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Queued) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216, 0}
 }
 
 func (x *ListVolumesResponse_Queued) GetService() string {
@@ -22410,7 +22931,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22422,7 +22943,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22435,7 +22956,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216, 1}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -22487,7 +23008,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22499,7 +23020,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22512,7 +23033,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -22561,7 +23082,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22573,7 +23094,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22586,7 +23107,7 @@ func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Guard.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Guard) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220, 0}
 }
 
 func (x *SyncVolumesResponse_Guard) GetName() string {
@@ -22616,7 +23137,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22628,7 +23149,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22641,7 +23162,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220, 1}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -22687,7 +23208,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22699,7 +23220,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22712,7 +23233,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -22779,7 +23300,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22791,7 +23312,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22804,7 +23325,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -22856,7 +23377,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22868,7 +23389,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22881,7 +23402,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -22938,7 +23459,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22950,7 +23471,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22963,7 +23484,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -23005,23 +23526,26 @@ type StatsResponse_Task struct {
 	Dropped     uint64                 `protobuf:"varint,7,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	Connections int32                  `protobuf:"varint,8,opt,name=connections,proto3" json:"connections,omitempty"` // TCP, established
 	// What the task's control group counts; absent where there is none.
-	CpuNs         *uint64 `protobuf:"varint,9,opt,name=cpu_ns,json=cpuNs,proto3,oneof" json:"cpu_ns,omitempty"`              // processor time
-	Memory        *uint64 `protobuf:"varint,10,opt,name=memory,proto3,oneof" json:"memory,omitempty"`                        // bytes, without what the kernel may take back at once
-	MemoryLimit   uint64  `protobuf:"varint,11,opt,name=memory_limit,json=memoryLimit,proto3" json:"memory_limit,omitempty"` // bytes; 0: none of its own
-	Pids          *uint64 `protobuf:"varint,12,opt,name=pids,proto3,oneof" json:"pids,omitempty"`
-	PidsLimit     uint64  `protobuf:"varint,13,opt,name=pids_limit,json=pidsLimit,proto3" json:"pids_limit,omitempty"` // 0: none
-	ReadBytes     uint64  `protobuf:"varint,14,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"` // from block devices
-	WriteBytes    uint64  `protobuf:"varint,15,opt,name=write_bytes,json=writeBytes,proto3" json:"write_bytes,omitempty"`
-	NodeMemory    uint64  `protobuf:"varint,16,opt,name=node_memory,json=nodeMemory,proto3" json:"node_memory,omitempty"` // bytes that the node has
-	NodeCpus      uint32  `protobuf:"varint,17,opt,name=node_cpus,json=nodeCpus,proto3" json:"node_cpus,omitempty"`
-	NodeCpuNs     uint64  `protobuf:"varint,18,opt,name=node_cpu_ns,json=nodeCpuNs,proto3" json:"node_cpu_ns,omitempty"` // that all its processors have counted since it started, idle time included
+	CpuNs         *uint64           `protobuf:"varint,9,opt,name=cpu_ns,json=cpuNs,proto3,oneof" json:"cpu_ns,omitempty"`              // processor time
+	Memory        *uint64           `protobuf:"varint,10,opt,name=memory,proto3,oneof" json:"memory,omitempty"`                        // bytes, without what the kernel may take back at once
+	MemoryLimit   uint64            `protobuf:"varint,11,opt,name=memory_limit,json=memoryLimit,proto3" json:"memory_limit,omitempty"` // bytes; 0: none of its own
+	Pids          *uint64           `protobuf:"varint,12,opt,name=pids,proto3,oneof" json:"pids,omitempty"`
+	PidsLimit     uint64            `protobuf:"varint,13,opt,name=pids_limit,json=pidsLimit,proto3" json:"pids_limit,omitempty"` // 0: none
+	ReadBytes     uint64            `protobuf:"varint,14,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"` // from block devices
+	WriteBytes    uint64            `protobuf:"varint,15,opt,name=write_bytes,json=writeBytes,proto3" json:"write_bytes,omitempty"`
+	NodeMemory    uint64            `protobuf:"varint,16,opt,name=node_memory,json=nodeMemory,proto3" json:"node_memory,omitempty"` // bytes that the node has
+	NodeCpus      uint32            `protobuf:"varint,17,opt,name=node_cpus,json=nodeCpus,proto3" json:"node_cpus,omitempty"`
+	NodeCpuNs     uint64            `protobuf:"varint,18,opt,name=node_cpu_ns,json=nodeCpuNs,proto3" json:"node_cpu_ns,omitempty"` // that all its processors have counted since it started, idle time included
+	UserNs        uint64            `protobuf:"varint,19,opt,name=user_ns,json=userNs,proto3" json:"user_ns,omitempty"`            // the parts of cpu_ns
+	KernelNs      uint64            `protobuf:"varint,20,opt,name=kernel_ns,json=kernelNs,proto3" json:"kernel_ns,omitempty"`
+	MemoryStat    map[string]uint64 `protobuf:"bytes,21,rep,name=memory_stat,json=memoryStat,proto3" json:"memory_stat,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // the control group's file memory.stat
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23033,7 +23557,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23046,7 +23570,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -23175,6 +23699,27 @@ func (x *StatsResponse_Task) GetNodeCpuNs() uint64 {
 	return 0
 }
 
+func (x *StatsResponse_Task) GetUserNs() uint64 {
+	if x != nil {
+		return x.UserNs
+	}
+	return 0
+}
+
+func (x *StatsResponse_Task) GetKernelNs() uint64 {
+	if x != nil {
+		return x.KernelNs
+	}
+	return 0
+}
+
+func (x *StatsResponse_Task) GetMemoryStat() map[string]uint64 {
+	if x != nil {
+		return x.MemoryStat
+	}
+	return nil
+}
+
 // Drop is what the rules of one network, or of the node itself, dropped or refused
 // for one reason, since they were last written.
 type StatsResponse_Drop struct {
@@ -23189,7 +23734,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23201,7 +23746,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23214,7 +23759,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -23258,7 +23803,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23270,7 +23815,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23283,7 +23828,7 @@ func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Machine.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245, 2}
 }
 
 func (x *StatsResponse_Machine) GetCpus() uint32 {
@@ -23332,7 +23877,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23344,7 +23889,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23357,7 +23902,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -23394,7 +23939,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23406,7 +23951,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23419,7 +23964,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -23480,7 +24025,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23492,7 +24037,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23505,7 +24050,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -23623,7 +24168,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23635,7 +24180,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23648,7 +24193,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -23673,13 +24218,14 @@ type CopyRequest_Start struct {
 	In            bool                   `protobuf:"varint,4,opt,name=in,proto3" json:"in,omitempty"`         // the archive comes as data; else it is what the node answers
 	Source        *CopySource            `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`  // in; absent: the archive is extracted in the directory path
 	Owners        bool                   `protobuf:"varint,6,opt,name=owners,proto3" json:"owners,omitempty"` // in: users and groups are the archive's by number, rather than root
+	User          string                 `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`      // in: USER[:GROUP] of the task that gets the files instead
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23691,7 +24237,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23704,7 +24250,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -23749,6 +24295,13 @@ func (x *CopyRequest_Start) GetOwners() bool {
 	return false
 }
 
+func (x *CopyRequest_Start) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
 type ChangesResponse_Change struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          []byte                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -23759,7 +24312,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23771,7 +24324,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23784,7 +24337,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -23815,7 +24368,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23827,7 +24380,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23840,7 +24393,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -23900,7 +24453,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23912,7 +24465,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23925,7 +24478,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -23981,7 +24534,7 @@ var File_shoal_v1_shoal_proto protoreflect.FileDescriptor
 
 const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
-	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\xe1\x05\n" +
+	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\xe8\x06\n" +
 	"\aNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -24002,7 +24555,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06policy\x18\x0f \x01(\tR\x06policy\x12\x1c\n" +
 	"\tencrypted\x18\x14 \x01(\bR\tencrypted\x12\"\n" +
 	"\funattachable\x18\x15 \x01(\bR\funattachable\x12;\n" +
-	"\breserved\x18\x16 \x03(\v2\x1f.shoal.v1.Network.ReservedEntryR\breserved\x1a9\n" +
+	"\breserved\x18\x16 \x03(\v2\x1f.shoal.v1.Network.ReservedEntryR\breserved\x12E\n" +
+	"\fipam_options\x18\x17 \x03(\v2\".shoal.v1.Network.IpamOptionsEntryR\vipamOptions\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -24010,6 +24564,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
 	"\rReservedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
+	"\x10IpamOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"[\n" +
 	"\rEncryptionKey\x12\x1e\n" +
@@ -24378,7 +24935,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05cause\x18\x06 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\"6\n" +
 	"\x04VIPs\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
-	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xb0\x05\n" +
+	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xdb\x05\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x04spec\x18\x02 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\"\n" +
@@ -24403,7 +24960,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\brevision\x18\x11 \x01(\x04R\brevision\x12\x1d\n" +
 	"\n" +
 	"updated_ms\x18\x12 \x01(\x03R\tupdatedMs\x12!\n" +
-	"\fmore_ingress\x18Z \x03(\tR\vmoreIngress\"\x83\x01\n" +
+	"\fmore_ingress\x18Z \x03(\tR\vmoreIngress\x12)\n" +
+	"\x05names\x18[ \x01(\v2\x13.shoal.v1.NameScopeR\x05names\"\xa5\x01\n" +
+	"\tNameScope\x12\x14\n" +
+	"\x05stack\x18\x01 \x01(\tR\x05stack\x125\n" +
+	"\aprivate\x18\x02 \x03(\v2\x1b.shoal.v1.NameScope.PrivateR\aprivate\x12\x12\n" +
+	"\x04kept\x18\x03 \x03(\tR\x04kept\x1a7\n" +
+	"\aPrivate\x12\x18\n" +
+	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\x83\x01\n" +
 	"\x05Cause\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12-\n" +
 	"\x04args\x18\x02 \x03(\v2\x19.shoal.v1.Cause.ArgsEntryR\x04args\x1a7\n" +
@@ -24556,12 +25121,18 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"updated_ms\x18\x06 \x01(\x03R\tupdatedMsB\x0f\n" +
 	"\r_task_history\"\x14\n" +
-	"\x12ShowClusterRequest\"\xa7\x01\n" +
+	"\x12ShowClusterRequest\"\xf5\x01\n" +
 	"\x13ShowClusterResponse\x12+\n" +
 	"\acluster\x18\x01 \x01(\v2\x11.shoal.v1.ClusterR\acluster\x125\n" +
 	"\bsettings\x18\x02 \x01(\v2\x19.shoal.v1.ClusterSettingsR\bsettings\x12\x1f\n" +
-	"\bautolock\x18\x03 \x01(\bH\x00R\bautolock\x88\x01\x01B\v\n" +
-	"\t_autolock\"g\n" +
+	"\bautolock\x18\x03 \x01(\bH\x00R\bautolock\x88\x01\x01\x12'\n" +
+	"\x0funlike_autolock\x18\x04 \x03(\tR\x0eunlikeAutolock\x12#\n" +
+	"\rmanagers_down\x18\x05 \x03(\tR\fmanagersDownB\v\n" +
+	"\t_autolock\"$\n" +
+	"\x12SetAutolockRequest\x12\x0e\n" +
+	"\x02on\x18\x01 \x01(\bR\x02on\"'\n" +
+	"\x13SetAutolockResponse\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\"g\n" +
 	"\x14UpdateClusterRequest\x125\n" +
 	"\bsettings\x18\x01 \x01(\v2\x19.shoal.v1.ClusterSettingsR\bsettings\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\"\x17\n" +
@@ -24571,7 +25142,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04stop\x18\x02 \x01(\v2\x19.shoal.v1.StopTaskRequestH\x00R\x04stop\x122\n" +
 	"\x05start\x18\x03 \x01(\v2\x1a.shoal.v1.StartTaskRequestH\x00R\x05startB\b\n" +
 	"\x06change\"\x17\n" +
-	"\x15ChangeOwnTaskResponse\"\xfa\x01\n" +
+	"\x15ChangeOwnTaskResponse\"\xcc\x03\n" +
 	"\x04User\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -24582,22 +25153,45 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x11invitation_end_ms\x18\a \x01(\x03R\x0finvitationEndMs\x12\x18\n" +
 	"\aversion\x18\b \x01(\x04R\aversion\x12\x1d\n" +
 	"\n" +
-	"created_ms\x18\t \x01(\x03R\tcreatedMs\"g\n" +
+	"created_ms\x18\t \x01(\x03R\tcreatedMs\x12/\n" +
+	"\x05quota\x18\n" +
+	" \x03(\v2\x19.shoal.v1.User.QuotaEntryR\x05quota\x12,\n" +
+	"\x04used\x18\v \x03(\v2\x18.shoal.v1.User.UsedEntryR\x04used\x1a8\n" +
+	"\n" +
+	"QuotaEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a7\n" +
+	"\tUsedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"D\n" +
+	"\x11CredentialRequest\x12\x10\n" +
+	"\x03csr\x18\x01 \x01(\fR\x03csr\x12\x1d\n" +
+	"\n" +
+	"expires_ms\x18\x02 \x01(\x03R\texpiresMs\"\x87\x01\n" +
 	"\aUserKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06device\x18\x02 \x01(\tR\x06device\x12\x1d\n" +
 	"\n" +
 	"created_ms\x18\x03 \x01(\x03R\tcreatedMs\x12\x15\n" +
-	"\x06end_ms\x18\x04 \x01(\x03R\x05endMs\"V\n" +
+	"\x06end_ms\x18\x04 \x01(\x03R\x05endMs\x12\x1e\n" +
+	"\n" +
+	"credential\x18\x05 \x01(\bR\n" +
+	"credential\"\x93\x01\n" +
 	"\x11CreateUserRequest\x12\"\n" +
 	"\x04user\x18\x01 \x01(\v2\x0e.shoal.v1.UserR\x04user\x12\x1d\n" +
 	"\n" +
-	"expires_ms\x18\x02 \x01(\x03R\texpiresMs\"X\n" +
+	"expires_ms\x18\x02 \x01(\x03R\texpiresMs\x12;\n" +
+	"\n" +
+	"credential\x18\x03 \x01(\v2\x1b.shoal.v1.CredentialRequestR\n" +
+	"credential\"\x89\x01\n" +
 	"\x12CreateUserResponse\x12\"\n" +
 	"\x04user\x18\x01 \x01(\v2\x0e.shoal.v1.UserR\x04user\x12\x1e\n" +
 	"\n" +
 	"invitation\x18\x02 \x01(\tR\n" +
-	"invitation\"\xbb\x01\n" +
+	"invitation\x12/\n" +
+	"\n" +
+	"credential\x18\x03 \x01(\v2\x0f.shoal.v1.LoginR\n" +
+	"credential\"\xa0\x03\n" +
 	"\x11UpdateUserRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\"\n" +
@@ -24606,12 +25200,23 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"expires_ms\x18\x05 \x01(\x03R\texpiresMs\x12\x1f\n" +
 	"\vremove_keys\x18\x06 \x03(\tR\n" +
-	"removeKeys\"X\n" +
+	"removeKeys\x12;\n" +
+	"\n" +
+	"credential\x18\a \x01(\v2\x1b.shoal.v1.CredentialRequestR\n" +
+	"credential\x12F\n" +
+	"\tset_quota\x18\b \x03(\v2).shoal.v1.UpdateUserRequest.SetQuotaEntryR\bsetQuota\x12!\n" +
+	"\fremove_quota\x18\t \x03(\tR\vremoveQuota\x1a;\n" +
+	"\rSetQuotaEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x89\x01\n" +
 	"\x12UpdateUserResponse\x12\"\n" +
 	"\x04user\x18\x01 \x01(\v2\x0e.shoal.v1.UserR\x04user\x12\x1e\n" +
 	"\n" +
 	"invitation\x18\x02 \x01(\tR\n" +
-	"invitation\"&\n" +
+	"invitation\x12/\n" +
+	"\n" +
+	"credential\x18\x03 \x01(\v2\x0f.shoal.v1.LoginR\n" +
+	"credential\"&\n" +
 	"\x10ListUsersRequest\x12\x12\n" +
 	"\x04refs\x18\x01 \x03(\tR\x04refs\"9\n" +
 	"\x11ListUsersResponse\x12$\n" +
@@ -24622,9 +25227,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x17AcceptInvitationRequest\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x10\n" +
 	"\x03csr\x18\x02 \x01(\fR\x03csr\x12\x16\n" +
-	"\x06device\x18\x03 \x01(\tR\x06device\"%\n" +
+	"\x06device\x18\x03 \x01(\tR\x06device\"F\n" +
 	"\x11RenewLoginRequest\x12\x10\n" +
-	"\x03csr\x18\x01 \x01(\fR\x03csr\"\x9a\x01\n" +
+	"\x03csr\x18\x01 \x01(\fR\x03csr\x12\x1f\n" +
+	"\vouter_addrs\x18\x02 \x03(\tR\n" +
+	"outerAddrs\"\x9a\x01\n" +
 	"\x05Login\x12\"\n" +
 	"\x04user\x18\x01 \x01(\v2\x0e.shoal.v1.UserR\x04user\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x127\n" +
@@ -24700,7 +25307,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bservices\x18\x01 \x03(\v2\x11.shoal.v1.ServiceR\bservices\x12$\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x0e.shoal.v1.TaskR\x05tasks\x12-\n" +
 	"\bnetworks\x18\x03 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\x12(\n" +
-	"\x05nodes\x18\x04 \x03(\v2\x12.shoal.v1.NodeInfoR\x05nodes\"\xc0\x05\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x12.shoal.v1.NodeInfoR\x05nodes\"\xd4\x06\n" +
 	"\x14CreateNetworkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06driver\x18\x02 \x01(\tR\x06driver\x12B\n" +
@@ -24717,7 +25324,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06policy\x18\f \x01(\tR\x06policy\x12\"\n" +
 	"\funattachable\x18\r \x01(\bR\funattachable\x12H\n" +
 	"\breserved\x18\x0e \x03(\v2,.shoal.v1.CreateNetworkRequest.ReservedEntryR\breserved\x12\x12\n" +
-	"\x04ipv6\x18\x0f \x01(\bR\x04ipv6\x1a9\n" +
+	"\x04ipv6\x18\x0f \x01(\bR\x04ipv6\x12R\n" +
+	"\fipam_options\x18\x10 \x03(\v2/.shoal.v1.CreateNetworkRequest.IpamOptionsEntryR\vipamOptions\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -24725,6 +25333,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
 	"\rReservedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
+	"\x10IpamOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"D\n" +
 	"\x15CreateNetworkResponse\x12+\n" +
@@ -24791,7 +25402,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\taddresses\x18\x01 \x03(\v2\x11.shoal.v1.AddressR\taddresses\"(\n" +
 	"\x14RemoveAddressRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\"\x17\n" +
-	"\x15RemoveAddressResponse\"\xb7\x01\n" +
+	"\x15RemoveAddressResponse\"\xcd\x01\n" +
 	"\x15ConnectNetworkRequest\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x18\n" +
@@ -24799,7 +25410,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05addrs\x18\x04 \x03(\tR\x05addrs\x12\x14\n" +
 	"\x05iface\x18\x05 \x01(\tR\x05iface\x12\x10\n" +
 	"\x03mac\x18\x06 \x01(\tR\x03mac\x12\x14\n" +
-	"\x05links\x18\a \x03(\tR\x05links\"i\n" +
+	"\x05links\x18\a \x03(\tR\x05links\x12\x14\n" +
+	"\x05amend\x18\x14 \x01(\bR\x05amend\"i\n" +
 	"\x16ConnectNetworkResponse\x12\"\n" +
 	"\x04task\x18\x01 \x01(\v2\x0e.shoal.v1.TaskR\x04task\x12+\n" +
 	"\aservice\x18\x02 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"L\n" +
@@ -24988,7 +25600,13 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bmanagers\x18\x03 \x03(\v2\x12.shoal.v1.NodeInfoR\bmanagers\x127\n" +
 	"\vcertificate\x18\x04 \x01(\v2\x15.shoal.v1.CertificateR\vcertificate\x12%\n" +
 	"\x05trust\x18\x05 \x01(\v2\x0f.shoal.v1.TrustR\x05trust\x12\"\n" +
-	"\x04lock\x18\x06 \x01(\v2\x0e.shoal.v1.LockR\x04lock\"9\n" +
+	"\x04lock\x18\x06 \x01(\v2\x0e.shoal.v1.LockR\x04lock\"w\n" +
+	"\fAdoptRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12-\n" +
+	"\bnetworks\x18\x02 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\x12$\n" +
+	"\x05tasks\x18\x03 \x03(\v2\x0e.shoal.v1.TaskR\x05tasks\"5\n" +
+	"\rAdoptResponse\x12$\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x0e.shoal.v1.TaskR\x05tasks\"9\n" +
 	"\vCertificate\x12\x14\n" +
 	"\x05chain\x18\x01 \x03(\fR\x05chain\x12\x14\n" +
 	"\x05roots\x18\x02 \x03(\fR\x05roots\"-\n" +
@@ -25091,13 +25709,14 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0eremove_service\x18\x06 \x01(\tR\rremoveService\x12/\n" +
 	"\x06canary\x18_ \x01(\v2\x17.shoal.v1.CanaryRequestR\x06canary\"A\n" +
 	"\x13CheckChangesRequest\x12*\n" +
-	"\achanges\x18\x01 \x03(\v2\x10.shoal.v1.ChangeR\achanges\"\xb2\x01\n" +
+	"\achanges\x18\x01 \x03(\v2\x10.shoal.v1.ChangeR\achanges\"\xce\x01\n" +
 	"\x14CheckChangesResponse\x12?\n" +
-	"\aresults\x18\x01 \x03(\v2%.shoal.v1.CheckChangesResponse.ResultR\aresults\x1aY\n" +
+	"\aresults\x18\x01 \x03(\v2%.shoal.v1.CheckChangesResponse.ResultR\aresults\x1au\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12%\n" +
-	"\x0ereplaces_tasks\x18\x03 \x01(\bR\rreplacesTasks\"a\n" +
+	"\x0ereplaces_tasks\x18\x03 \x01(\bR\rreplacesTasks\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"a\n" +
 	"\x12AssignmentsRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06deltas\x18\x02 \x01(\bR\x06deltas\x12\x1f\n" +
@@ -25140,7 +25759,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xb6\x0e\n" +
+	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xce\x0e\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
 	"\x05tasks\x18\x02 \x03(\v2\".shoal.v1.ReportRequest.TasksEntryR\x05tasks\x12\x1d\n" +
@@ -25187,7 +25806,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\taddresses\x18F \x03(\v2\x16.shoal.v1.AddressStateR\taddresses\x12\x1f\n" +
 	"\vlisten_addr\x18G \x01(\tR\n" +
 	"listenAddr\x12$\n" +
-	"\x0edata_path_addr\x18H \x01(\tR\fdataPathAddr\x125\n" +
+	"\x0edata_path_addr\x18H \x01(\tR\fdataPathAddr\x12\x16\n" +
+	"\x06locked\x18J \x01(\bR\x06locked\x125\n" +
 	"\x06broken\x18I \x03(\v2\x1d.shoal.v1.ReportRequest.FaultR\x06broken\x1aN\n" +
 	"\n" +
 	"TasksEntry\x12\x10\n" +
@@ -25499,12 +26119,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x12VolumeKeepResponse\":\n" +
 	"\fStatsRequest\x12\x14\n" +
 	"\x05tasks\x18\x01 \x03(\tR\x05tasks\x12\x14\n" +
-	"\x05drops\x18\x02 \x01(\bR\x05drops\"\xf1\a\n" +
+	"\x05drops\x18\x02 \x01(\bR\x05drops\"\xb5\t\n" +
 	"\rStatsResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x122\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x1c.shoal.v1.StatsResponse.TaskR\x05tasks\x122\n" +
 	"\x05drops\x18\x03 \x03(\v2\x1c.shoal.v1.StatsResponse.DropR\x05drops\x129\n" +
-	"\amachine\x18\x04 \x01(\v2\x1f.shoal.v1.StatsResponse.MachineR\amachine\x1a\xab\x04\n" +
+	"\amachine\x18\x04 \x01(\v2\x1f.shoal.v1.StatsResponse.MachineR\amachine\x1a\xef\x05\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x19\n" +
@@ -25530,7 +26150,14 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vnode_memory\x18\x10 \x01(\x04R\n" +
 	"nodeMemory\x12\x1b\n" +
 	"\tnode_cpus\x18\x11 \x01(\rR\bnodeCpus\x12\x1e\n" +
-	"\vnode_cpu_ns\x18\x12 \x01(\x04R\tnodeCpuNsB\t\n" +
+	"\vnode_cpu_ns\x18\x12 \x01(\x04R\tnodeCpuNs\x12\x17\n" +
+	"\auser_ns\x18\x13 \x01(\x04R\x06userNs\x12\x1b\n" +
+	"\tkernel_ns\x18\x14 \x01(\x04R\bkernelNs\x12M\n" +
+	"\vmemory_stat\x18\x15 \x03(\v2,.shoal.v1.StatsResponse.Task.MemoryStatEntryR\n" +
+	"memoryStat\x1a=\n" +
+	"\x0fMemoryStatEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01B\t\n" +
 	"\a_cpu_nsB\t\n" +
 	"\a_memoryB\a\n" +
 	"\x05_pids\x1ah\n" +
@@ -25616,18 +26243,19 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"CopySource\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\bR\x03dir\x12\x16\n" +
-	"\x06rebase\x18\x03 \x01(\tR\x06rebase\"\x93\x02\n" +
+	"\x06rebase\x18\x03 \x01(\tR\x06rebase\"\xa7\x02\n" +
 	"\vCopyRequest\x123\n" +
 	"\x05start\x18\x01 \x01(\v2\x1b.shoal.v1.CopyRequest.StartH\x00R\x05start\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x12\x12\n" +
-	"\x03eof\x18\x03 \x01(\bH\x00R\x03eof\x1a\x9d\x01\n" +
+	"\x03eof\x18\x03 \x01(\bH\x00R\x03eof\x1a\xb1\x01\n" +
 	"\x05Start\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x16\n" +
 	"\x06follow\x18\x03 \x01(\bR\x06follow\x12\x0e\n" +
 	"\x02in\x18\x04 \x01(\bR\x02in\x12,\n" +
 	"\x06source\x18\x05 \x01(\v2\x14.shoal.v1.CopySourceR\x06source\x12\x16\n" +
-	"\x06owners\x18\x06 \x01(\bR\x06ownersB\x05\n" +
+	"\x06owners\x18\x06 \x01(\bR\x06owners\x12\x12\n" +
+	"\x04user\x18\a \x01(\tR\x04userB\x05\n" +
 	"\x03msg\"\xb2\x01\n" +
 	"\fCopyResponse\x12.\n" +
 	"\x06source\x18\x01 \x01(\v2\x14.shoal.v1.CopySourceH\x00R\x06source\x12\x14\n" +
@@ -25867,7 +26495,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\rUnlockRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\"\x10\n" +
 	"\x0eUnlockResponse\"\r\n" +
-	"\vInfoRequest\"\xeb\x06\n" +
+	"\vInfoRequest\"\x9b\a\n" +
 	"\fInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12&\n" +
@@ -25900,7 +26528,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"encryption\x12\x12\n" +
 	"\x04solo\x185 \x01(\bR\x04solo\x12%\n" +
 	"\x0evolume_plugins\x186 \x03(\tR\rvolumePlugins\x12+\n" +
-	"\amachine\x187 \x01(\v2\x11.shoal.v1.MachineR\amachine\"y\n" +
+	"\amachine\x187 \x01(\v2\x11.shoal.v1.MachineR\amachine\x12.\n" +
+	"\bmanagers\x188 \x03(\v2\x12.shoal.v1.NodeInfoR\bmanagers\"y\n" +
 	"\aMachine\x12\x16\n" +
 	"\x06system\x18\x01 \x01(\tR\x06system\x12\x16\n" +
 	"\x06kernel\x18\x02 \x01(\tR\x06kernel\x12\x12\n" +
@@ -25929,7 +26558,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"unlock_key\x18\x05 \x01(\tR\tunlockKey\x12&\n" +
 	"\x04lost\x18\x06 \x03(\v2\x12.shoal.v1.NodeInfoR\x04lost\x12\x14\n" +
-	"\x05index\x18\a \x01(\x04R\x05index\"\xf8\x01\n" +
+	"\x05index\x18\a \x01(\x04R\x05index\"\x9c\x02\n" +
 	"\vJoinRequest\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\tR\x06remote\x12%\n" +
 	"\x0eadvertise_addr\x18\x02 \x01(\tR\radvertiseAddr\x12\x12\n" +
@@ -25939,7 +26568,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"listenAddr\x12$\n" +
 	"\x0edata_path_addr\x18\x15 \x01(\tR\fdataPathAddr\x12!\n" +
 	"\fcontrol_port\x18\x16 \x01(\x05R\vcontrolPort\x12\x16\n" +
-	"\x06rejoin\x18\x17 \x01(\bR\x06rejoin\"P\n" +
+	"\x06rejoin\x18\x17 \x01(\bR\x06rejoin\x12\"\n" +
+	"\favailability\x18\x18 \x01(\tR\favailability\"P\n" +
 	"\fJoinResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12&\n" +
 	"\x04node\x18\x02 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\"$\n" +
@@ -25966,7 +26596,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02op\x18\x04 \x01(\tR\x02op\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x14\n" +
-	"\x05tries\x18\a \x01(\x05R\x05tries2\xb2/\n" +
+	"\x05tries\x18\a \x01(\x05R\x05tries2\xb80\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -26027,7 +26657,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vRotateToken\x12\x1c.shoal.v1.RotateTokenRequest\x1a\x1d.shoal.v1.RotateTokenResponse\x12;\n" +
 	"\x06ShowCA\x12\x17.shoal.v1.ShowCARequest\x1a\x18.shoal.v1.ShowCAResponse\x12A\n" +
 	"\bRotateCA\x12\x19.shoal.v1.RotateCARequest\x1a\x1a.shoal.v1.RotateCAResponse\x12Y\n" +
-	"\x10RotateEncryption\x12!.shoal.v1.RotateEncryptionRequest\x1a\".shoal.v1.RotateEncryptionResponse\x12D\n" +
+	"\x10RotateEncryption\x12!.shoal.v1.RotateEncryptionRequest\x1a\".shoal.v1.RotateEncryptionResponse\x12J\n" +
+	"\vSetAutolock\x12\x1c.shoal.v1.SetAutolockRequest\x1a\x1d.shoal.v1.SetAutolockResponse\x12D\n" +
 	"\tUnlockKey\x12\x1a.shoal.v1.UnlockKeyRequest\x1a\x1b.shoal.v1.UnlockKeyResponse\x12M\n" +
 	"\fSaveSnapshot\x12\x1d.shoal.v1.SaveSnapshotRequest\x1a\x1e.shoal.v1.SaveSnapshotResponse\x12G\n" +
 	"\n" +
@@ -26049,7 +26680,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bReadView\x12\x19.shoal.v1.ReadViewRequest\x1a\x1a.shoal.v1.ReadViewResponse\x12Y\n" +
 	"\x10RenewCertificate\x12!.shoal.v1.RenewCertificateRequest\x1a\".shoal.v1.RenewCertificateResponse\x12D\n" +
 	"\tLeaveNode\x12\x1a.shoal.v1.LeaveNodeRequest\x1a\x1b.shoal.v1.LeaveNodeResponse\x12A\n" +
-	"\bJoinNode\x12\x19.shoal.v1.JoinNodeRequest\x1a\x1a.shoal.v1.JoinNodeResponse\x12M\n" +
+	"\bJoinNode\x12\x19.shoal.v1.JoinNodeRequest\x1a\x1a.shoal.v1.JoinNodeResponse\x128\n" +
+	"\x05Adopt\x12\x16.shoal.v1.AdoptRequest\x1a\x17.shoal.v1.AdoptResponse\x12M\n" +
 	"\fAdmitManager\x12\x1d.shoal.v1.AdmitManagerRequest\x1a\x1e.shoal.v1.AdmitManagerResponse\x12L\n" +
 	"\vAssignments\x12\x1c.shoal.v1.AssignmentsRequest\x1a\x1d.shoal.v1.AssignmentsResponse0\x01\x12;\n" +
 	"\x06Report\x12\x17.shoal.v1.ReportRequest\x1a\x18.shoal.v1.ReportResponse\x12S\n" +
@@ -26138,7 +26770,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 381)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 394)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -26185,882 +26817,915 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*UpdateStatus)(nil),                      // 42: shoal.v1.UpdateStatus
 	(*VIPs)(nil),                              // 43: shoal.v1.VIPs
 	(*Service)(nil),                           // 44: shoal.v1.Service
-	(*Cause)(nil),                             // 45: shoal.v1.Cause
-	(*Finding)(nil),                           // 46: shoal.v1.Finding
-	(*NodeFault)(nil),                         // 47: shoal.v1.NodeFault
-	(*Attachment)(nil),                        // 48: shoal.v1.Attachment
-	(*TaskStatus)(nil),                        // 49: shoal.v1.TaskStatus
-	(*Stopping)(nil),                          // 50: shoal.v1.Stopping
-	(*Task)(nil),                              // 51: shoal.v1.Task
-	(*CutOff)(nil),                            // 52: shoal.v1.CutOff
-	(*NodeInfo)(nil),                          // 53: shoal.v1.NodeInfo
-	(*Cluster)(nil),                           // 54: shoal.v1.Cluster
-	(*ClusterSettings)(nil),                   // 55: shoal.v1.ClusterSettings
-	(*ShowClusterRequest)(nil),                // 56: shoal.v1.ShowClusterRequest
-	(*ShowClusterResponse)(nil),               // 57: shoal.v1.ShowClusterResponse
-	(*UpdateClusterRequest)(nil),              // 58: shoal.v1.UpdateClusterRequest
-	(*UpdateClusterResponse)(nil),             // 59: shoal.v1.UpdateClusterResponse
-	(*ChangeOwnTaskRequest)(nil),              // 60: shoal.v1.ChangeOwnTaskRequest
-	(*ChangeOwnTaskResponse)(nil),             // 61: shoal.v1.ChangeOwnTaskResponse
-	(*User)(nil),                              // 62: shoal.v1.User
-	(*UserKey)(nil),                           // 63: shoal.v1.UserKey
-	(*CreateUserRequest)(nil),                 // 64: shoal.v1.CreateUserRequest
-	(*CreateUserResponse)(nil),                // 65: shoal.v1.CreateUserResponse
-	(*UpdateUserRequest)(nil),                 // 66: shoal.v1.UpdateUserRequest
-	(*UpdateUserResponse)(nil),                // 67: shoal.v1.UpdateUserResponse
-	(*ListUsersRequest)(nil),                  // 68: shoal.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),                 // 69: shoal.v1.ListUsersResponse
-	(*RemoveUserRequest)(nil),                 // 70: shoal.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),                // 71: shoal.v1.RemoveUserResponse
-	(*AcceptInvitationRequest)(nil),           // 72: shoal.v1.AcceptInvitationRequest
-	(*RenewLoginRequest)(nil),                 // 73: shoal.v1.RenewLoginRequest
-	(*Login)(nil),                             // 74: shoal.v1.Login
-	(*ShowLoginRequest)(nil),                  // 75: shoal.v1.ShowLoginRequest
-	(*ShowLoginResponse)(nil),                 // 76: shoal.v1.ShowLoginResponse
-	(*ShowPageTokenRequest)(nil),              // 77: shoal.v1.ShowPageTokenRequest
-	(*ShowPageTokenResponse)(nil),             // 78: shoal.v1.ShowPageTokenResponse
-	(*CheckPageTokenRequest)(nil),             // 79: shoal.v1.CheckPageTokenRequest
-	(*CheckPageTokenResponse)(nil),            // 80: shoal.v1.CheckPageTokenResponse
-	(*Actor)(nil),                             // 81: shoal.v1.Actor
-	(*AuditEntry)(nil),                        // 82: shoal.v1.AuditEntry
-	(*ListAuditRequest)(nil),                  // 83: shoal.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),                 // 84: shoal.v1.ListAuditResponse
-	(*RecordAuditRequest)(nil),                // 85: shoal.v1.RecordAuditRequest
-	(*RecordAuditResponse)(nil),               // 86: shoal.v1.RecordAuditResponse
-	(*AuthorizeRequest)(nil),                  // 87: shoal.v1.AuthorizeRequest
-	(*AuthorizeResponse)(nil),                 // 88: shoal.v1.AuthorizeResponse
-	(*ImageRights)(nil),                       // 89: shoal.v1.ImageRights
-	(*ReadViewRequest)(nil),                   // 90: shoal.v1.ReadViewRequest
-	(*ReadViewResponse)(nil),                  // 91: shoal.v1.ReadViewResponse
-	(*CreateNetworkRequest)(nil),              // 92: shoal.v1.CreateNetworkRequest
-	(*CreateNetworkResponse)(nil),             // 93: shoal.v1.CreateNetworkResponse
-	(*ListNetworksRequest)(nil),               // 94: shoal.v1.ListNetworksRequest
-	(*ListNetworksResponse)(nil),              // 95: shoal.v1.ListNetworksResponse
-	(*RemoveNetworkRequest)(nil),              // 96: shoal.v1.RemoveNetworkRequest
-	(*RemoveNetworkResponse)(nil),             // 97: shoal.v1.RemoveNetworkResponse
-	(*Address)(nil),                           // 98: shoal.v1.Address
-	(*AddressStatus)(nil),                     // 99: shoal.v1.AddressStatus
-	(*AddressState)(nil),                      // 100: shoal.v1.AddressState
-	(*CreateAddressRequest)(nil),              // 101: shoal.v1.CreateAddressRequest
-	(*CreateAddressResponse)(nil),             // 102: shoal.v1.CreateAddressResponse
-	(*UpdateAddressRequest)(nil),              // 103: shoal.v1.UpdateAddressRequest
-	(*UpdateAddressResponse)(nil),             // 104: shoal.v1.UpdateAddressResponse
-	(*MoveAddressRequest)(nil),                // 105: shoal.v1.MoveAddressRequest
-	(*MoveAddressResponse)(nil),               // 106: shoal.v1.MoveAddressResponse
-	(*ListAddressesRequest)(nil),              // 107: shoal.v1.ListAddressesRequest
-	(*ListAddressesResponse)(nil),             // 108: shoal.v1.ListAddressesResponse
-	(*RemoveAddressRequest)(nil),              // 109: shoal.v1.RemoveAddressRequest
-	(*RemoveAddressResponse)(nil),             // 110: shoal.v1.RemoveAddressResponse
-	(*ConnectNetworkRequest)(nil),             // 111: shoal.v1.ConnectNetworkRequest
-	(*ConnectNetworkResponse)(nil),            // 112: shoal.v1.ConnectNetworkResponse
-	(*DisconnectNetworkRequest)(nil),          // 113: shoal.v1.DisconnectNetworkRequest
-	(*DisconnectNetworkResponse)(nil),         // 114: shoal.v1.DisconnectNetworkResponse
-	(*WatchRequest)(nil),                      // 115: shoal.v1.WatchRequest
-	(*WatchResponse)(nil),                     // 116: shoal.v1.WatchResponse
-	(*EventsRequest)(nil),                     // 117: shoal.v1.EventsRequest
-	(*Event)(nil),                             // 118: shoal.v1.Event
-	(*CreateServiceRequest)(nil),              // 119: shoal.v1.CreateServiceRequest
-	(*CreateServiceResponse)(nil),             // 120: shoal.v1.CreateServiceResponse
-	(*UpdateServiceRequest)(nil),              // 121: shoal.v1.UpdateServiceRequest
-	(*UpdateServiceResponse)(nil),             // 122: shoal.v1.UpdateServiceResponse
-	(*ListServicesRequest)(nil),               // 123: shoal.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),              // 124: shoal.v1.ListServicesResponse
-	(*RemoveServiceRequest)(nil),              // 125: shoal.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),             // 126: shoal.v1.RemoveServiceResponse
-	(*CreateTaskRequest)(nil),                 // 127: shoal.v1.CreateTaskRequest
-	(*CreateTaskResponse)(nil),                // 128: shoal.v1.CreateTaskResponse
-	(*ListTasksRequest)(nil),                  // 129: shoal.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),                 // 130: shoal.v1.ListTasksResponse
-	(*StopTaskRequest)(nil),                   // 131: shoal.v1.StopTaskRequest
-	(*StopTaskResponse)(nil),                  // 132: shoal.v1.StopTaskResponse
-	(*StartTaskRequest)(nil),                  // 133: shoal.v1.StartTaskRequest
-	(*StartTaskResponse)(nil),                 // 134: shoal.v1.StartTaskResponse
-	(*RenameTaskRequest)(nil),                 // 135: shoal.v1.RenameTaskRequest
-	(*RenameTaskResponse)(nil),                // 136: shoal.v1.RenameTaskResponse
-	(*UpdateTaskRequest)(nil),                 // 137: shoal.v1.UpdateTaskRequest
-	(*ListAttachableRequest)(nil),             // 138: shoal.v1.ListAttachableRequest
-	(*ListAttachableResponse)(nil),            // 139: shoal.v1.ListAttachableResponse
-	(*ListAttachedRequest)(nil),               // 140: shoal.v1.ListAttachedRequest
-	(*ListAttachedResponse)(nil),              // 141: shoal.v1.ListAttachedResponse
-	(*ChangeAttachedRequest)(nil),             // 142: shoal.v1.ChangeAttachedRequest
-	(*ChangeAttachedResponse)(nil),            // 143: shoal.v1.ChangeAttachedResponse
-	(*OfferAddressRequest)(nil),               // 144: shoal.v1.OfferAddressRequest
-	(*OfferAddressResponse)(nil),              // 145: shoal.v1.OfferAddressResponse
-	(*Attached)(nil),                          // 146: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),                // 147: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),                  // 148: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),                 // 149: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),                 // 150: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),                // 151: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),                 // 152: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),                // 153: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),                   // 154: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),                  // 155: shoal.v1.JoinNodeResponse
-	(*Certificate)(nil),                       // 156: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),           // 157: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),          // 158: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                              // 159: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),                  // 160: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),                 // 161: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),                  // 162: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),                 // 163: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),                // 164: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),               // 165: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),                     // 166: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),                    // 167: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),                  // 168: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),                 // 169: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),                   // 170: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),                  // 171: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),               // 172: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),              // 173: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),                 // 174: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),                // 175: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),                 // 176: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),                // 177: shoal.v1.UpdateBlobResponse
-	(*ReplaceBlobRequest)(nil),                // 178: shoal.v1.ReplaceBlobRequest
-	(*ReplaceBlobResponse)(nil),               // 179: shoal.v1.ReplaceBlobResponse
-	(*ListBlobsRequest)(nil),                  // 180: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),                 // 181: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),                 // 182: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),                // 183: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),                  // 184: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),                 // 185: shoal.v1.TaskBlobsResponse
-	(*RenewLeasesRequest)(nil),                // 186: shoal.v1.RenewLeasesRequest
-	(*RenewLeasesResponse)(nil),               // 187: shoal.v1.RenewLeasesResponse
-	(*Change)(nil),                            // 188: shoal.v1.Change
-	(*CheckChangesRequest)(nil),               // 189: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),              // 190: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),                // 191: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),               // 192: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                             // 193: shoal.v1.Trust
-	(*GossipKey)(nil),                         // 194: shoal.v1.GossipKey
-	(*ReportRequest)(nil),                     // 195: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                         // 196: shoal.v1.HeldImage
-	(*ReportResponse)(nil),                    // 197: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),             // 198: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),            // 199: shoal.v1.CheckEndpointsResponse
-	(*ImageNeed)(nil),                         // 200: shoal.v1.ImageNeed
-	(*CheckImagesRequest)(nil),                // 201: shoal.v1.CheckImagesRequest
-	(*CheckImagesResponse)(nil),               // 202: shoal.v1.CheckImagesResponse
-	(*ListImageNeedsRequest)(nil),             // 203: shoal.v1.ListImageNeedsRequest
-	(*ListImageNeedsResponse)(nil),            // 204: shoal.v1.ListImageNeedsResponse
-	(*FindImageRequest)(nil),                  // 205: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),                 // 206: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                        // 207: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                        // 208: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),                     // 209: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),                // 210: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),               // 211: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),                 // 212: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),                // 213: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),                // 214: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),               // 215: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),                   // 216: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),                  // 217: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),                 // 218: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),                // 219: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                      // 220: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),                     // 221: shoal.v1.FlowsResponse
-	(*Flow)(nil),                              // 222: shoal.v1.Flow
-	(*TraceRequest)(nil),                      // 223: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                      // 224: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),                     // 225: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                       // 226: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),                     // 227: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                      // 228: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),                     // 229: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),                 // 230: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),                // 231: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                         // 232: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),                // 233: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),               // 234: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),              // 235: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),             // 236: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),                 // 237: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),                // 238: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                      // 239: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),                     // 240: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),                     // 241: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),                    // 242: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                       // 243: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),                     // 244: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),                    // 245: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                      // 246: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                       // 247: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                      // 248: shoal.v1.LogsResponse
-	(*CopySource)(nil),                        // 249: shoal.v1.CopySource
-	(*CopyRequest)(nil),                       // 250: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                      // 251: shoal.v1.CopyResponse
-	(*ForwardRequest)(nil),                    // 252: shoal.v1.ForwardRequest
-	(*ForwardResponse)(nil),                   // 253: shoal.v1.ForwardResponse
-	(*KillRequest)(nil),                       // 254: shoal.v1.KillRequest
-	(*KillResponse)(nil),                      // 255: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                      // 256: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),                     // 257: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                      // 258: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),                     // 259: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),                    // 260: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),                   // 261: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),                     // 262: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),                    // 263: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),                     // 264: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),                    // 265: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                        // 266: shoal.v1.TopRequest
-	(*TopResponse)(nil),                       // 267: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                       // 268: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                      // 269: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),               // 270: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),              // 271: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                             // 272: shoal.v1.Image
-	(*ImageListRequest)(nil),                  // 273: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),                 // 274: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),                  // 275: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),                 // 276: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),                     // 277: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),                  // 278: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),                 // 279: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),               // 280: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),              // 281: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),                // 282: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),                 // 283: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),               // 284: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),               // 285: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),              // 286: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),                  // 287: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),                 // 288: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),                   // 289: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),                  // 290: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),                  // 291: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),                 // 292: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),                 // 293: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),                  // 294: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),                 // 295: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                            // 296: shoal.v1.Volume
-	(*VolumeListRequest)(nil),                 // 297: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 298: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 299: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 300: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 301: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 302: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 303: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 304: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 305: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 306: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 307: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 308: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),            // 309: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 310: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 311: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 312: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 313: shoal.v1.InfoResponse
-	(*Machine)(nil),                           // 314: shoal.v1.Machine
-	(*InitRequest)(nil),                       // 315: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 316: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 317: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 318: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 319: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 320: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 321: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 322: shoal.v1.DoctorResponse
-	nil,                                       // 323: shoal.v1.Network.LabelsEntry
-	nil,                                       // 324: shoal.v1.Network.OptionsEntry
-	nil,                                       // 325: shoal.v1.Network.ReservedEntry
-	nil,                                       // 326: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 327: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 328: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 329: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 330: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 331: shoal.v1.ServiceSpec.LabelsEntry
-	(*ProxyCertificatesResponse_Host)(nil),    // 332: shoal.v1.ProxyCertificatesResponse.Host
-	(*ProxyChallengesResponse_Challenge)(nil), // 333: shoal.v1.ProxyChallengesResponse.Challenge
-	nil,                                 // 334: shoal.v1.Cause.ArgsEntry
-	nil,                                 // 335: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                 // 336: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                 // 337: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                 // 338: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                 // 339: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                 // 340: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),      // 341: shoal.v1.AddressStatus.Obstacle
-	nil,                                 // 342: shoal.v1.Event.AttributesEntry
-	nil,                                 // 343: shoal.v1.Attached.LabelsEntry
-	nil,                                 // 344: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),         // 345: shoal.v1.ShowCAResponse.Root
-	nil,                                 // 346: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil), // 347: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),   // 348: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                 // 349: shoal.v1.ReportRequest.TasksEntry
-	nil,                                 // 350: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                 // 351: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                 // 352: shoal.v1.ReportRequest.CanaryCountsEntry
-	(*ReportRequest_Fault)(nil),         // 353: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil), // 354: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),  // 355: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil), // 356: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),     // 357: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),   // 358: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),   // 359: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),     // 360: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),    // 361: shoal.v1.RouteStatsResponse.Route
-	nil,                                 // 362: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),          // 363: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),             // 364: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),          // 365: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),          // 366: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),       // 367: shoal.v1.StatsResponse.Machine
-	(*KernelResponse_Backend)(nil),      // 368: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),       // 369: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),           // 370: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),          // 371: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),           // 372: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),      // 373: shoal.v1.ChangesResponse.Change
-	nil,                                 // 374: shoal.v1.Image.LabelsEntry
-	nil,                                 // 375: shoal.v1.Volume.LabelsEntry
-	nil,                                 // 376: shoal.v1.Volume.OptionsEntry
-	nil,                                 // 377: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                 // 378: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                 // 379: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),        // 380: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),       // 381: shoal.v1.DoctorResponse.Object
+	(*NameScope)(nil),                         // 45: shoal.v1.NameScope
+	(*Cause)(nil),                             // 46: shoal.v1.Cause
+	(*Finding)(nil),                           // 47: shoal.v1.Finding
+	(*NodeFault)(nil),                         // 48: shoal.v1.NodeFault
+	(*Attachment)(nil),                        // 49: shoal.v1.Attachment
+	(*TaskStatus)(nil),                        // 50: shoal.v1.TaskStatus
+	(*Stopping)(nil),                          // 51: shoal.v1.Stopping
+	(*Task)(nil),                              // 52: shoal.v1.Task
+	(*CutOff)(nil),                            // 53: shoal.v1.CutOff
+	(*NodeInfo)(nil),                          // 54: shoal.v1.NodeInfo
+	(*Cluster)(nil),                           // 55: shoal.v1.Cluster
+	(*ClusterSettings)(nil),                   // 56: shoal.v1.ClusterSettings
+	(*ShowClusterRequest)(nil),                // 57: shoal.v1.ShowClusterRequest
+	(*ShowClusterResponse)(nil),               // 58: shoal.v1.ShowClusterResponse
+	(*SetAutolockRequest)(nil),                // 59: shoal.v1.SetAutolockRequest
+	(*SetAutolockResponse)(nil),               // 60: shoal.v1.SetAutolockResponse
+	(*UpdateClusterRequest)(nil),              // 61: shoal.v1.UpdateClusterRequest
+	(*UpdateClusterResponse)(nil),             // 62: shoal.v1.UpdateClusterResponse
+	(*ChangeOwnTaskRequest)(nil),              // 63: shoal.v1.ChangeOwnTaskRequest
+	(*ChangeOwnTaskResponse)(nil),             // 64: shoal.v1.ChangeOwnTaskResponse
+	(*User)(nil),                              // 65: shoal.v1.User
+	(*CredentialRequest)(nil),                 // 66: shoal.v1.CredentialRequest
+	(*UserKey)(nil),                           // 67: shoal.v1.UserKey
+	(*CreateUserRequest)(nil),                 // 68: shoal.v1.CreateUserRequest
+	(*CreateUserResponse)(nil),                // 69: shoal.v1.CreateUserResponse
+	(*UpdateUserRequest)(nil),                 // 70: shoal.v1.UpdateUserRequest
+	(*UpdateUserResponse)(nil),                // 71: shoal.v1.UpdateUserResponse
+	(*ListUsersRequest)(nil),                  // 72: shoal.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),                 // 73: shoal.v1.ListUsersResponse
+	(*RemoveUserRequest)(nil),                 // 74: shoal.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),                // 75: shoal.v1.RemoveUserResponse
+	(*AcceptInvitationRequest)(nil),           // 76: shoal.v1.AcceptInvitationRequest
+	(*RenewLoginRequest)(nil),                 // 77: shoal.v1.RenewLoginRequest
+	(*Login)(nil),                             // 78: shoal.v1.Login
+	(*ShowLoginRequest)(nil),                  // 79: shoal.v1.ShowLoginRequest
+	(*ShowLoginResponse)(nil),                 // 80: shoal.v1.ShowLoginResponse
+	(*ShowPageTokenRequest)(nil),              // 81: shoal.v1.ShowPageTokenRequest
+	(*ShowPageTokenResponse)(nil),             // 82: shoal.v1.ShowPageTokenResponse
+	(*CheckPageTokenRequest)(nil),             // 83: shoal.v1.CheckPageTokenRequest
+	(*CheckPageTokenResponse)(nil),            // 84: shoal.v1.CheckPageTokenResponse
+	(*Actor)(nil),                             // 85: shoal.v1.Actor
+	(*AuditEntry)(nil),                        // 86: shoal.v1.AuditEntry
+	(*ListAuditRequest)(nil),                  // 87: shoal.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),                 // 88: shoal.v1.ListAuditResponse
+	(*RecordAuditRequest)(nil),                // 89: shoal.v1.RecordAuditRequest
+	(*RecordAuditResponse)(nil),               // 90: shoal.v1.RecordAuditResponse
+	(*AuthorizeRequest)(nil),                  // 91: shoal.v1.AuthorizeRequest
+	(*AuthorizeResponse)(nil),                 // 92: shoal.v1.AuthorizeResponse
+	(*ImageRights)(nil),                       // 93: shoal.v1.ImageRights
+	(*ReadViewRequest)(nil),                   // 94: shoal.v1.ReadViewRequest
+	(*ReadViewResponse)(nil),                  // 95: shoal.v1.ReadViewResponse
+	(*CreateNetworkRequest)(nil),              // 96: shoal.v1.CreateNetworkRequest
+	(*CreateNetworkResponse)(nil),             // 97: shoal.v1.CreateNetworkResponse
+	(*ListNetworksRequest)(nil),               // 98: shoal.v1.ListNetworksRequest
+	(*ListNetworksResponse)(nil),              // 99: shoal.v1.ListNetworksResponse
+	(*RemoveNetworkRequest)(nil),              // 100: shoal.v1.RemoveNetworkRequest
+	(*RemoveNetworkResponse)(nil),             // 101: shoal.v1.RemoveNetworkResponse
+	(*Address)(nil),                           // 102: shoal.v1.Address
+	(*AddressStatus)(nil),                     // 103: shoal.v1.AddressStatus
+	(*AddressState)(nil),                      // 104: shoal.v1.AddressState
+	(*CreateAddressRequest)(nil),              // 105: shoal.v1.CreateAddressRequest
+	(*CreateAddressResponse)(nil),             // 106: shoal.v1.CreateAddressResponse
+	(*UpdateAddressRequest)(nil),              // 107: shoal.v1.UpdateAddressRequest
+	(*UpdateAddressResponse)(nil),             // 108: shoal.v1.UpdateAddressResponse
+	(*MoveAddressRequest)(nil),                // 109: shoal.v1.MoveAddressRequest
+	(*MoveAddressResponse)(nil),               // 110: shoal.v1.MoveAddressResponse
+	(*ListAddressesRequest)(nil),              // 111: shoal.v1.ListAddressesRequest
+	(*ListAddressesResponse)(nil),             // 112: shoal.v1.ListAddressesResponse
+	(*RemoveAddressRequest)(nil),              // 113: shoal.v1.RemoveAddressRequest
+	(*RemoveAddressResponse)(nil),             // 114: shoal.v1.RemoveAddressResponse
+	(*ConnectNetworkRequest)(nil),             // 115: shoal.v1.ConnectNetworkRequest
+	(*ConnectNetworkResponse)(nil),            // 116: shoal.v1.ConnectNetworkResponse
+	(*DisconnectNetworkRequest)(nil),          // 117: shoal.v1.DisconnectNetworkRequest
+	(*DisconnectNetworkResponse)(nil),         // 118: shoal.v1.DisconnectNetworkResponse
+	(*WatchRequest)(nil),                      // 119: shoal.v1.WatchRequest
+	(*WatchResponse)(nil),                     // 120: shoal.v1.WatchResponse
+	(*EventsRequest)(nil),                     // 121: shoal.v1.EventsRequest
+	(*Event)(nil),                             // 122: shoal.v1.Event
+	(*CreateServiceRequest)(nil),              // 123: shoal.v1.CreateServiceRequest
+	(*CreateServiceResponse)(nil),             // 124: shoal.v1.CreateServiceResponse
+	(*UpdateServiceRequest)(nil),              // 125: shoal.v1.UpdateServiceRequest
+	(*UpdateServiceResponse)(nil),             // 126: shoal.v1.UpdateServiceResponse
+	(*ListServicesRequest)(nil),               // 127: shoal.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),              // 128: shoal.v1.ListServicesResponse
+	(*RemoveServiceRequest)(nil),              // 129: shoal.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),             // 130: shoal.v1.RemoveServiceResponse
+	(*CreateTaskRequest)(nil),                 // 131: shoal.v1.CreateTaskRequest
+	(*CreateTaskResponse)(nil),                // 132: shoal.v1.CreateTaskResponse
+	(*ListTasksRequest)(nil),                  // 133: shoal.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),                 // 134: shoal.v1.ListTasksResponse
+	(*StopTaskRequest)(nil),                   // 135: shoal.v1.StopTaskRequest
+	(*StopTaskResponse)(nil),                  // 136: shoal.v1.StopTaskResponse
+	(*StartTaskRequest)(nil),                  // 137: shoal.v1.StartTaskRequest
+	(*StartTaskResponse)(nil),                 // 138: shoal.v1.StartTaskResponse
+	(*RenameTaskRequest)(nil),                 // 139: shoal.v1.RenameTaskRequest
+	(*RenameTaskResponse)(nil),                // 140: shoal.v1.RenameTaskResponse
+	(*UpdateTaskRequest)(nil),                 // 141: shoal.v1.UpdateTaskRequest
+	(*ListAttachableRequest)(nil),             // 142: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),            // 143: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),               // 144: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),              // 145: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),             // 146: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),            // 147: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),               // 148: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),              // 149: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                          // 150: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),                // 151: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),                  // 152: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),                 // 153: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),                 // 154: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),                // 155: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),                 // 156: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),                // 157: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),                   // 158: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),                  // 159: shoal.v1.JoinNodeResponse
+	(*AdoptRequest)(nil),                      // 160: shoal.v1.AdoptRequest
+	(*AdoptResponse)(nil),                     // 161: shoal.v1.AdoptResponse
+	(*Certificate)(nil),                       // 162: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),           // 163: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),          // 164: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                              // 165: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),                  // 166: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),                 // 167: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),                  // 168: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),                 // 169: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),                // 170: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),               // 171: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),                     // 172: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),                    // 173: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),                  // 174: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),                 // 175: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),                   // 176: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),                  // 177: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),               // 178: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),              // 179: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),                 // 180: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),                // 181: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),                 // 182: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),                // 183: shoal.v1.UpdateBlobResponse
+	(*ReplaceBlobRequest)(nil),                // 184: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),               // 185: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),                  // 186: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),                 // 187: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),                 // 188: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),                // 189: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),                  // 190: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),                 // 191: shoal.v1.TaskBlobsResponse
+	(*RenewLeasesRequest)(nil),                // 192: shoal.v1.RenewLeasesRequest
+	(*RenewLeasesResponse)(nil),               // 193: shoal.v1.RenewLeasesResponse
+	(*Change)(nil),                            // 194: shoal.v1.Change
+	(*CheckChangesRequest)(nil),               // 195: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),              // 196: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),                // 197: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),               // 198: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                             // 199: shoal.v1.Trust
+	(*GossipKey)(nil),                         // 200: shoal.v1.GossipKey
+	(*ReportRequest)(nil),                     // 201: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                         // 202: shoal.v1.HeldImage
+	(*ReportResponse)(nil),                    // 203: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),             // 204: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),            // 205: shoal.v1.CheckEndpointsResponse
+	(*ImageNeed)(nil),                         // 206: shoal.v1.ImageNeed
+	(*CheckImagesRequest)(nil),                // 207: shoal.v1.CheckImagesRequest
+	(*CheckImagesResponse)(nil),               // 208: shoal.v1.CheckImagesResponse
+	(*ListImageNeedsRequest)(nil),             // 209: shoal.v1.ListImageNeedsRequest
+	(*ListImageNeedsResponse)(nil),            // 210: shoal.v1.ListImageNeedsResponse
+	(*FindImageRequest)(nil),                  // 211: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 212: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 213: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 214: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),                     // 215: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 216: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 217: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 218: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 219: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 220: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 221: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 222: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 223: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 224: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 225: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 226: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 227: shoal.v1.FlowsResponse
+	(*Flow)(nil),                              // 228: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 229: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 230: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 231: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 232: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 233: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 234: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 235: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 236: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 237: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 238: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 239: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 240: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 241: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 242: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 243: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 244: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 245: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 246: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 247: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 248: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 249: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 250: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 251: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 252: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 253: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 254: shoal.v1.LogsResponse
+	(*CopySource)(nil),                        // 255: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 256: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 257: shoal.v1.CopyResponse
+	(*ForwardRequest)(nil),                    // 258: shoal.v1.ForwardRequest
+	(*ForwardResponse)(nil),                   // 259: shoal.v1.ForwardResponse
+	(*KillRequest)(nil),                       // 260: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 261: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 262: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 263: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 264: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 265: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 266: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 267: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 268: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 269: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 270: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 271: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 272: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 273: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 274: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 275: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 276: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 277: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 278: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 279: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 280: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 281: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 282: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 283: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 284: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 285: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 286: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 287: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 288: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 289: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 290: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 291: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 292: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 293: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),                 // 294: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 295: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 296: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 297: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 298: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 299: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 300: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 301: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 302: shoal.v1.Volume
+	(*VolumeListRequest)(nil),                 // 303: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 304: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 305: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 306: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 307: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 308: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 309: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 310: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 311: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 312: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 313: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 314: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),            // 315: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 316: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 317: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 318: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 319: shoal.v1.InfoResponse
+	(*Machine)(nil),                           // 320: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 321: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 322: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 323: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 324: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 325: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 326: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 327: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 328: shoal.v1.DoctorResponse
+	nil,                                       // 329: shoal.v1.Network.LabelsEntry
+	nil,                                       // 330: shoal.v1.Network.OptionsEntry
+	nil,                                       // 331: shoal.v1.Network.ReservedEntry
+	nil,                                       // 332: shoal.v1.Network.IpamOptionsEntry
+	nil,                                       // 333: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 334: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 335: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 336: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 337: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 338: shoal.v1.ServiceSpec.LabelsEntry
+	(*ProxyCertificatesResponse_Host)(nil),    // 339: shoal.v1.ProxyCertificatesResponse.Host
+	(*ProxyChallengesResponse_Challenge)(nil), // 340: shoal.v1.ProxyChallengesResponse.Challenge
+	(*NameScope_Private)(nil),                 // 341: shoal.v1.NameScope.Private
+	nil,                                       // 342: shoal.v1.Cause.ArgsEntry
+	nil,                                       // 343: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                       // 344: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                       // 345: shoal.v1.User.QuotaEntry
+	nil,                                       // 346: shoal.v1.User.UsedEntry
+	nil,                                       // 347: shoal.v1.UpdateUserRequest.SetQuotaEntry
+	nil,                                       // 348: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                       // 349: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                       // 350: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                       // 351: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	nil,                                       // 352: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),            // 353: shoal.v1.AddressStatus.Obstacle
+	nil,                                       // 354: shoal.v1.Event.AttributesEntry
+	nil,                                       // 355: shoal.v1.Attached.LabelsEntry
+	nil,                                       // 356: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),               // 357: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 358: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil),       // 359: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),         // 360: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 361: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 362: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 363: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 364: shoal.v1.ReportRequest.CanaryCountsEntry
+	(*ReportRequest_Fault)(nil),               // 365: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil),       // 366: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 367: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 368: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 369: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 370: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 371: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 372: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 373: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 374: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),                // 375: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 376: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),                // 377: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 378: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 379: shoal.v1.StatsResponse.Machine
+	nil,                                       // 380: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 381: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 382: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 383: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 384: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 385: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 386: shoal.v1.ChangesResponse.Change
+	nil,                                       // 387: shoal.v1.Image.LabelsEntry
+	nil,                                       // 388: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 389: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 390: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 391: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 392: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),              // 393: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 394: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	323, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	324, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	325, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
-	5,   // 3: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	326, // 4: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
-	15,  // 5: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
-	13,  // 6: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
-	12,  // 7: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
-	10,  // 8: shoal.v1.TaskSpec.secrets:type_name -> shoal.v1.BlobRef
-	10,  // 9: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
-	9,   // 10: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
-	7,   // 11: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	327, // 12: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
-	14,  // 13: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	328, // 14: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	329, // 15: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	330, // 16: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	331, // 17: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
-	6,   // 18: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
-	8,   // 19: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
-	16,  // 20: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
-	18,  // 21: shoal.v1.ServiceSpec.routes:type_name -> shoal.v1.Route
-	38,  // 22: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
-	38,  // 23: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
-	37,  // 24: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
-	18,  // 25: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
-	22,  // 26: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
-	21,  // 27: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
-	19,  // 28: shoal.v1.ShowProxyResponse.proxy:type_name -> shoal.v1.Proxy
-	20,  // 29: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
-	19,  // 30: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
-	20,  // 31: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	332, // 32: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	333, // 33: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
-	17,  // 34: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
-	40,  // 35: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
-	40,  // 36: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
-	45,  // 37: shoal.v1.UpdateStatus.cause:type_name -> shoal.v1.Cause
-	17,  // 38: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
-	43,  // 39: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
-	16,  // 40: shoal.v1.Service.ports:type_name -> shoal.v1.Port
-	47,  // 41: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
-	17,  // 42: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
-	42,  // 43: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
-	39,  // 44: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
-	334, // 45: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
-	45,  // 46: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
-	45,  // 47: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
-	8,   // 48: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
-	48,  // 49: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
-	49,  // 50: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
-	16,  // 51: shoal.v1.Task.ports:type_name -> shoal.v1.Port
-	47,  // 52: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
-	50,  // 53: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
-	46,  // 54: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	45,  // 55: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
-	335, // 56: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	336, // 57: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
-	2,   // 58: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	46,  // 59: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
-	52,  // 60: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
-	54,  // 61: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
-	55,  // 62: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
-	55,  // 63: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
-	131, // 64: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
-	133, // 65: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
-	63,  // 66: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	62,  // 67: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
-	62,  // 68: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
-	62,  // 69: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
-	62,  // 70: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
-	62,  // 71: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
-	62,  // 72: shoal.v1.Login.user:type_name -> shoal.v1.User
-	156, // 73: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
-	62,  // 74: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
-	62,  // 75: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
-	82,  // 76: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
-	82,  // 77: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
-	81,  // 78: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
-	89,  // 79: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
-	123, // 80: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
-	129, // 81: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
-	94,  // 82: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
-	148, // 83: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	44,  // 84: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
-	51,  // 85: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 86: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
-	53,  // 87: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	337, // 88: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	338, // 89: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	339, // 90: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	1,   // 91: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
-	1,   // 92: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	340, // 93: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
-	99,  // 94: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	341, // 95: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
-	98,  // 96: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
-	98,  // 97: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
-	98,  // 98: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
-	98,  // 99: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
-	98,  // 100: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
-	98,  // 101: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
-	51,  // 102: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	44,  // 103: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	51,  // 104: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	44,  // 105: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	210, // 106: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
-	107, // 107: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
-	148, // 108: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	44,  // 109: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	51,  // 110: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	211, // 111: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
-	108, // 112: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
-	149, // 113: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	342, // 114: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	45,  // 115: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
-	17,  // 116: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	44,  // 117: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	17,  // 118: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	41,  // 119: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
-	44,  // 120: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	44,  // 121: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	8,   // 122: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	6,   // 123: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	16,  // 124: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	51,  // 125: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	51,  // 126: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	50,  // 127: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	50,  // 128: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	51,  // 129: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	51,  // 130: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	12,  // 131: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	146, // 132: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 133: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	7,   // 134: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	51,  // 135: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	127, // 136: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	111, // 137: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	113, // 138: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	135, // 139: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	137, // 140: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	51,  // 141: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	343, // 142: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	6,   // 143: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	51,  // 144: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	53,  // 145: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	344, // 146: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	53,  // 147: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	53,  // 148: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	54,  // 149: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	53,  // 150: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	53,  // 151: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	156, // 152: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	193, // 153: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	159, // 154: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	156, // 155: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	159, // 156: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	53,  // 157: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	345, // 158: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	345, // 159: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	11,  // 160: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 161: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	346, // 162: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	11,  // 163: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 164: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 165: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 166: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	11,  // 167: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	92,  // 168: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	11,  // 169: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	11,  // 170: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	17,  // 171: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	17,  // 172: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	41,  // 173: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	188, // 174: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	347, // 175: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	51,  // 176: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 177: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	44,  // 178: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	53,  // 179: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	54,  // 180: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	19,  // 181: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	193, // 182: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	348, // 183: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	98,  // 184: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	194, // 185: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	5,   // 186: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	349, // 187: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	353, // 188: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	350, // 189: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	2,   // 190: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	196, // 191: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	351, // 192: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	352, // 193: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	100, // 194: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	353, // 195: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	354, // 196: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	200, // 197: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	200, // 198: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	207, // 199: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	208, // 200: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	209, // 201: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	356, // 202: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	355, // 203: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	208, // 204: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	207, // 205: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	357, // 206: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	208, // 207: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	359, // 208: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	358, // 209: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	207, // 210: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	360, // 211: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	361, // 212: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	222, // 213: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	226, // 214: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	46,  // 215: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	363, // 216: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	226, // 217: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	45,  // 218: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	51,  // 219: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	232, // 220: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 221: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	51,  // 222: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	364, // 223: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	45,  // 224: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	118, // 225: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	365, // 226: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	366, // 227: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	367, // 228: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	369, // 229: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	370, // 230: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	371, // 231: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	372, // 232: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	249, // 233: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	45,  // 234: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	12,  // 235: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	373, // 236: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	49,  // 237: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	374, // 238: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	272, // 239: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	277, // 240: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	45,  // 241: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	277, // 242: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	272, // 243: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	375, // 244: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	376, // 245: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	296, // 246: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	207, // 247: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	377, // 248: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	378, // 249: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	296, // 250: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	379, // 251: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	53,  // 252: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	314, // 253: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	53,  // 254: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	53,  // 255: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	53,  // 256: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	380, // 257: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	381, // 258: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	49,  // 259: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	46,  // 260: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	40,  // 261: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	45,  // 262: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	362, // 263: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	368, // 264: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	249, // 265: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 266: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	45,  // 267: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	92,  // 268: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	94,  // 269: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	96,  // 270: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	111, // 271: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	113, // 272: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	101, // 273: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	103, // 274: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	105, // 275: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	107, // 276: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	109, // 277: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	119, // 278: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	121, // 279: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	123, // 280: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	125, // 281: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	127, // 282: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	129, // 283: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	131, // 284: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	133, // 285: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	135, // 286: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	137, // 287: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	174, // 288: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	176, // 289: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	178, // 290: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	180, // 291: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	182, // 292: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	184, // 293: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	186, // 294: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	210, // 295: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	212, // 296: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	23,  // 297: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	25,  // 298: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	27,  // 299: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	29,  // 300: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	31,  // 301: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	33,  // 302: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	35,  // 303: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	189, // 304: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	148, // 305: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	150, // 306: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	152, // 307: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	117, // 308: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	115, // 309: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	56,  // 310: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	58,  // 311: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	162, // 312: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	164, // 313: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	166, // 314: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	170, // 315: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 316: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	168, // 317: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	270, // 318: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	64,  // 319: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	66,  // 320: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	68,  // 321: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	70,  // 322: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	72,  // 323: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	73,  // 324: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	75,  // 325: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	77,  // 326: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	83,  // 327: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	79,  // 328: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	85,  // 329: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	87,  // 330: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	90,  // 331: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	157, // 332: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	160, // 333: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	154, // 334: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	172, // 335: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	191, // 336: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	195, // 337: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	198, // 338: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	205, // 339: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	201, // 340: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	203, // 341: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	214, // 342: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	138, // 343: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	140, // 344: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	142, // 345: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	144, // 346: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	60,  // 347: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	273, // 348: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	275, // 349: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	278, // 350: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	280, // 351: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	282, // 352: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	283, // 353: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	285, // 354: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	287, // 355: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	289, // 356: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	291, // 357: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	293, // 358: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	294, // 359: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	235, // 360: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	237, // 361: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	297, // 362: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	299, // 363: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	301, // 364: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	303, // 365: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	305, // 366: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	307, // 367: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	243, // 368: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	244, // 369: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	250, // 370: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	252, // 371: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	247, // 372: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	268, // 373: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	254, // 374: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	256, // 375: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	258, // 376: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	260, // 377: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	262, // 378: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	264, // 379: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	266, // 380: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	228, // 381: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	230, // 382: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	117, // 383: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	233, // 384: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	239, // 385: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	241, // 386: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	223, // 387: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	224, // 388: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	220, // 389: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	216, // 390: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	218, // 391: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	321, // 392: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	312, // 393: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	315, // 394: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	317, // 395: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	319, // 396: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	321, // 397: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	310, // 398: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	309, // 399: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	93,  // 400: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	95,  // 401: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	97,  // 402: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	112, // 403: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	114, // 404: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	102, // 405: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	104, // 406: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	106, // 407: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	108, // 408: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	110, // 409: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	120, // 410: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	122, // 411: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	124, // 412: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	126, // 413: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	128, // 414: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	130, // 415: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	132, // 416: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	134, // 417: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	136, // 418: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	147, // 419: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	175, // 420: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	177, // 421: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	179, // 422: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	181, // 423: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	183, // 424: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	185, // 425: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	187, // 426: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	211, // 427: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	213, // 428: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	24,  // 429: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	26,  // 430: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	28,  // 431: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	30,  // 432: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	32,  // 433: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	34,  // 434: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	36,  // 435: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	190, // 436: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	149, // 437: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	151, // 438: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	153, // 439: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	118, // 440: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	116, // 441: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	57,  // 442: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	59,  // 443: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	163, // 444: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	165, // 445: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	167, // 446: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	171, // 447: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 448: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	169, // 449: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	271, // 450: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	65,  // 451: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	67,  // 452: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	69,  // 453: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	71,  // 454: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	74,  // 455: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	74,  // 456: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	76,  // 457: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	78,  // 458: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	84,  // 459: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	80,  // 460: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	86,  // 461: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	88,  // 462: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	91,  // 463: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	158, // 464: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	161, // 465: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	155, // 466: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	173, // 467: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	192, // 468: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	197, // 469: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	199, // 470: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	206, // 471: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	202, // 472: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	204, // 473: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	215, // 474: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	139, // 475: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	141, // 476: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	143, // 477: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	145, // 478: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	61,  // 479: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	274, // 480: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	276, // 481: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	279, // 482: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	281, // 483: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	284, // 484: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	284, // 485: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	286, // 486: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	288, // 487: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	290, // 488: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	292, // 489: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	276, // 490: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	295, // 491: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	236, // 492: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	238, // 493: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	298, // 494: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	300, // 495: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	302, // 496: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	304, // 497: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	306, // 498: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	308, // 499: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	246, // 500: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	245, // 501: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	251, // 502: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	253, // 503: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	248, // 504: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	269, // 505: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	255, // 506: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	257, // 507: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	259, // 508: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	261, // 509: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	263, // 510: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	265, // 511: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	267, // 512: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	229, // 513: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	231, // 514: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	118, // 515: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	234, // 516: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	240, // 517: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	242, // 518: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	227, // 519: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	225, // 520: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	221, // 521: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	217, // 522: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	219, // 523: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	322, // 524: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	313, // 525: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	316, // 526: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	318, // 527: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	320, // 528: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	322, // 529: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	311, // 530: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	316, // 531: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	400, // [400:532] is the sub-list for method output_type
-	268, // [268:400] is the sub-list for method input_type
-	268, // [268:268] is the sub-list for extension type_name
-	268, // [268:268] is the sub-list for extension extendee
-	0,   // [0:268] is the sub-list for field type_name
+	329, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	330, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	331, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	332, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
+	5,   // 4: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
+	333, // 5: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	15,  // 6: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
+	13,  // 7: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
+	12,  // 8: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
+	10,  // 9: shoal.v1.TaskSpec.secrets:type_name -> shoal.v1.BlobRef
+	10,  // 10: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
+	9,   // 11: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
+	7,   // 12: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
+	334, // 13: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	14,  // 14: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
+	335, // 15: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	336, // 16: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	337, // 17: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	338, // 18: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	6,   // 19: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
+	8,   // 20: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
+	16,  // 21: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
+	18,  // 22: shoal.v1.ServiceSpec.routes:type_name -> shoal.v1.Route
+	38,  // 23: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
+	38,  // 24: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
+	37,  // 25: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
+	18,  // 26: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
+	22,  // 27: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
+	21,  // 28: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
+	19,  // 29: shoal.v1.ShowProxyResponse.proxy:type_name -> shoal.v1.Proxy
+	20,  // 30: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
+	19,  // 31: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
+	20,  // 32: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
+	339, // 33: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	340, // 34: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	17,  // 35: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
+	40,  // 36: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
+	40,  // 37: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
+	46,  // 38: shoal.v1.UpdateStatus.cause:type_name -> shoal.v1.Cause
+	17,  // 39: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
+	43,  // 40: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
+	16,  // 41: shoal.v1.Service.ports:type_name -> shoal.v1.Port
+	48,  // 42: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
+	17,  // 43: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
+	42,  // 44: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
+	39,  // 45: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
+	45,  // 46: shoal.v1.Service.names:type_name -> shoal.v1.NameScope
+	341, // 47: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
+	342, // 48: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	46,  // 49: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
+	46,  // 50: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
+	8,   // 51: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
+	49,  // 52: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
+	50,  // 53: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
+	16,  // 54: shoal.v1.Task.ports:type_name -> shoal.v1.Port
+	48,  // 55: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
+	51,  // 56: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
+	47,  // 57: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
+	46,  // 58: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
+	343, // 59: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	344, // 60: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	2,   // 61: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	47,  // 62: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
+	53,  // 63: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
+	55,  // 64: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
+	56,  // 65: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
+	56,  // 66: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
+	135, // 67: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	137, // 68: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	67,  // 69: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
+	345, // 70: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
+	346, // 71: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
+	65,  // 72: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
+	66,  // 73: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	65,  // 74: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
+	78,  // 75: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
+	65,  // 76: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
+	66,  // 77: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	347, // 78: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
+	65,  // 79: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
+	78,  // 80: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
+	65,  // 81: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
+	65,  // 82: shoal.v1.Login.user:type_name -> shoal.v1.User
+	162, // 83: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
+	65,  // 84: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
+	65,  // 85: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
+	86,  // 86: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
+	86,  // 87: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
+	85,  // 88: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
+	93,  // 89: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
+	127, // 90: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
+	133, // 91: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
+	98,  // 92: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
+	152, // 93: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	44,  // 94: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
+	52,  // 95: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 96: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
+	54,  // 97: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
+	348, // 98: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	349, // 99: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	350, // 100: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	351, // 101: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	1,   // 102: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 103: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
+	352, // 104: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	103, // 105: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
+	353, // 106: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	102, // 107: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
+	102, // 108: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
+	102, // 109: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
+	102, // 110: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
+	102, // 111: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
+	102, // 112: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
+	52,  // 113: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	44,  // 114: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	52,  // 115: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	44,  // 116: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	216, // 117: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	111, // 118: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
+	152, // 119: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	44,  // 120: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	52,  // 121: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	217, // 122: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	112, // 123: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
+	153, // 124: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
+	354, // 125: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	46,  // 126: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
+	17,  // 127: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	44,  // 128: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	17,  // 129: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	41,  // 130: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
+	44,  // 131: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	44,  // 132: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	8,   // 133: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	6,   // 134: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	16,  // 135: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	52,  // 136: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	52,  // 137: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	51,  // 138: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	51,  // 139: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	52,  // 140: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	52,  // 141: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	12,  // 142: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	150, // 143: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 144: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	7,   // 145: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	52,  // 146: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	131, // 147: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	115, // 148: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	117, // 149: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	139, // 150: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	141, // 151: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	52,  // 152: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	355, // 153: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	6,   // 154: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	52,  // 155: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	54,  // 156: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	356, // 157: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	54,  // 158: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	54,  // 159: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	55,  // 160: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	54,  // 161: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	54,  // 162: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	162, // 163: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	199, // 164: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	165, // 165: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	1,   // 166: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
+	52,  // 167: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
+	52,  // 168: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
+	162, // 169: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	165, // 170: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	54,  // 171: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	357, // 172: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	357, // 173: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	11,  // 174: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 175: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	358, // 176: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	11,  // 177: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 178: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 179: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 180: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	11,  // 181: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	96,  // 182: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	11,  // 183: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	11,  // 184: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	17,  // 185: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	17,  // 186: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	41,  // 187: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
+	194, // 188: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	359, // 189: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	52,  // 190: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 191: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	44,  // 192: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	54,  // 193: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	55,  // 194: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	19,  // 195: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	199, // 196: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	360, // 197: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	102, // 198: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	200, // 199: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	5,   // 200: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	361, // 201: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	365, // 202: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	362, // 203: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	2,   // 204: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	202, // 205: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	363, // 206: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	364, // 207: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	104, // 208: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	365, // 209: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	366, // 210: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	206, // 211: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	206, // 212: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	213, // 213: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	214, // 214: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	215, // 215: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	368, // 216: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	367, // 217: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	214, // 218: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	213, // 219: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	369, // 220: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	214, // 221: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	371, // 222: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	370, // 223: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	213, // 224: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	372, // 225: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	373, // 226: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	228, // 227: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	232, // 228: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	47,  // 229: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	375, // 230: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	232, // 231: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	46,  // 232: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	52,  // 233: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	238, // 234: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 235: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	52,  // 236: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	376, // 237: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	46,  // 238: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	122, // 239: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	377, // 240: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	378, // 241: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	379, // 242: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	382, // 243: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	383, // 244: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	384, // 245: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	385, // 246: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	255, // 247: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	46,  // 248: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	12,  // 249: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	386, // 250: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	50,  // 251: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	387, // 252: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	278, // 253: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	283, // 254: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	46,  // 255: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	283, // 256: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	278, // 257: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	388, // 258: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	389, // 259: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	302, // 260: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	213, // 261: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	390, // 262: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	391, // 263: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	302, // 264: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	392, // 265: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	54,  // 266: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	320, // 267: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	54,  // 268: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	54,  // 269: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	54,  // 270: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	54,  // 271: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	393, // 272: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	394, // 273: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	50,  // 274: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	47,  // 275: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	40,  // 276: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	46,  // 277: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	374, // 278: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	380, // 279: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	381, // 280: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	255, // 281: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 282: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	46,  // 283: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	96,  // 284: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	98,  // 285: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	100, // 286: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	115, // 287: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	117, // 288: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	105, // 289: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	107, // 290: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	109, // 291: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	111, // 292: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	113, // 293: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	123, // 294: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	125, // 295: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	127, // 296: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	129, // 297: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	131, // 298: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	133, // 299: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	135, // 300: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	137, // 301: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	139, // 302: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	141, // 303: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	180, // 304: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	182, // 305: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	184, // 306: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	186, // 307: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	188, // 308: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	190, // 309: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	192, // 310: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	216, // 311: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	218, // 312: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	23,  // 313: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	25,  // 314: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	27,  // 315: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	29,  // 316: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	31,  // 317: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	33,  // 318: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	35,  // 319: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	195, // 320: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	152, // 321: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	154, // 322: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	156, // 323: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	121, // 324: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	119, // 325: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	57,  // 326: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	61,  // 327: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	168, // 328: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	170, // 329: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	172, // 330: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	176, // 331: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 332: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	59,  // 333: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	174, // 334: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	276, // 335: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	68,  // 336: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	70,  // 337: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	72,  // 338: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	74,  // 339: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	76,  // 340: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	77,  // 341: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	79,  // 342: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	81,  // 343: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	87,  // 344: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	83,  // 345: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	89,  // 346: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	91,  // 347: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	94,  // 348: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	163, // 349: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	166, // 350: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	158, // 351: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	160, // 352: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	178, // 353: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	197, // 354: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	201, // 355: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	204, // 356: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	211, // 357: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	207, // 358: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	209, // 359: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	220, // 360: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	142, // 361: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	144, // 362: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	146, // 363: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	148, // 364: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	63,  // 365: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	279, // 366: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	281, // 367: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	284, // 368: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	286, // 369: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	288, // 370: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	289, // 371: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	291, // 372: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	293, // 373: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	295, // 374: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	297, // 375: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	299, // 376: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	300, // 377: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	241, // 378: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	243, // 379: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	303, // 380: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	305, // 381: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	307, // 382: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	309, // 383: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	311, // 384: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	313, // 385: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	249, // 386: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	250, // 387: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	256, // 388: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	258, // 389: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	253, // 390: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	274, // 391: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	260, // 392: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	262, // 393: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	264, // 394: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	266, // 395: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	268, // 396: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	270, // 397: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	272, // 398: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	234, // 399: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	236, // 400: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	121, // 401: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	239, // 402: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	245, // 403: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	247, // 404: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	229, // 405: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	230, // 406: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	226, // 407: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	222, // 408: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	224, // 409: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	327, // 410: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	318, // 411: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	321, // 412: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	323, // 413: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	325, // 414: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	327, // 415: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	316, // 416: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	315, // 417: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	97,  // 418: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	99,  // 419: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	101, // 420: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	116, // 421: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	118, // 422: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	106, // 423: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	108, // 424: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	110, // 425: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	112, // 426: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	114, // 427: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	124, // 428: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	126, // 429: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	128, // 430: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	130, // 431: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	132, // 432: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	134, // 433: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	136, // 434: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	138, // 435: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	140, // 436: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	151, // 437: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	181, // 438: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	183, // 439: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	185, // 440: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	187, // 441: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	189, // 442: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	191, // 443: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	193, // 444: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	217, // 445: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	219, // 446: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	24,  // 447: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	26,  // 448: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	28,  // 449: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	30,  // 450: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	32,  // 451: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	34,  // 452: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	36,  // 453: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	196, // 454: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	153, // 455: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	155, // 456: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	157, // 457: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	122, // 458: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	120, // 459: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	58,  // 460: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	62,  // 461: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	169, // 462: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	171, // 463: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	173, // 464: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	177, // 465: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 466: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	60,  // 467: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	175, // 468: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	277, // 469: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	69,  // 470: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	71,  // 471: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	73,  // 472: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	75,  // 473: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	78,  // 474: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	78,  // 475: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	80,  // 476: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	82,  // 477: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	88,  // 478: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	84,  // 479: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	90,  // 480: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	92,  // 481: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	95,  // 482: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	164, // 483: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	167, // 484: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	159, // 485: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	161, // 486: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	179, // 487: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	198, // 488: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	203, // 489: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	205, // 490: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	212, // 491: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	208, // 492: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	210, // 493: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	221, // 494: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	143, // 495: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	145, // 496: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	147, // 497: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	149, // 498: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	64,  // 499: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	280, // 500: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	282, // 501: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	285, // 502: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	287, // 503: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	290, // 504: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	290, // 505: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	292, // 506: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	294, // 507: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	296, // 508: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	298, // 509: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	282, // 510: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	301, // 511: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	242, // 512: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	244, // 513: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	304, // 514: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	306, // 515: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	308, // 516: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	310, // 517: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	312, // 518: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	314, // 519: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	252, // 520: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	251, // 521: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	257, // 522: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	259, // 523: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	254, // 524: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	275, // 525: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	261, // 526: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	263, // 527: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	265, // 528: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	267, // 529: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	269, // 530: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	271, // 531: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	273, // 532: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	235, // 533: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	237, // 534: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	122, // 535: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	240, // 536: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	246, // 537: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	248, // 538: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	233, // 539: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	231, // 540: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	227, // 541: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	223, // 542: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	225, // 543: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	328, // 544: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	319, // 545: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	322, // 546: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	324, // 547: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	326, // 548: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	328, // 549: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	317, // 550: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	322, // 551: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	418, // [418:552] is the sub-list for method output_type
+	284, // [284:418] is the sub-list for method input_type
+	284, // [284:284] is the sub-list for extension type_name
+	284, // [284:284] is the sub-list for extension extendee
+	0,   // [0:284] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -27069,22 +27734,22 @@ func file_shoal_v1_shoal_proto_init() {
 		return
 	}
 	file_shoal_v1_shoal_proto_msgTypes[40].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[49].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[54].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[56].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[59].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[50].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[55].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[57].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[62].OneofWrappers = []any{
 		(*ChangeOwnTaskRequest_Stop)(nil),
 		(*ChangeOwnTaskRequest_Start)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[89].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[93].OneofWrappers = []any{
 		(*ReadViewRequest_Services)(nil),
 		(*ReadViewRequest_Tasks)(nil),
 		(*ReadViewRequest_Networks)(nil),
 		(*ReadViewRequest_Nodes)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[120].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[136].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[141].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[124].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[140].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[145].OneofWrappers = []any{
 		(*ChangeAttachedRequest_Create)(nil),
 		(*ChangeAttachedRequest_Connect)(nil),
 		(*ChangeAttachedRequest_Disconnect)(nil),
@@ -27092,39 +27757,39 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Update)(nil),
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[149].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[191].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[242].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[153].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[197].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[248].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[245].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[251].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[249].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[255].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[250].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[256].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[364].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[376].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   381,
+			NumMessages:   394,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -12,7 +12,14 @@ import (
 )
 
 // Check refuses a request of the service Control that goes beyond the user's scope. Its other errors are the state's.
-func (s *Scope) Check(request any) (err error) {
+func (s *Scope) Check(request any) error {
+	if err := s.check(request); err != nil {
+		return err
+	}
+	return s.withinQuota(request)
+}
+
+func (s *Scope) check(request any) (err error) {
 	switch r := request.(type) {
 	case *shoalv1.CreateNetworkRequest:
 		return s.createNetwork(r)
@@ -23,7 +30,7 @@ func (s *Scope) Check(request any) (err error) {
 		}
 		return s.mustOwn("network", n.Name, n.Labels)
 	case *shoalv1.ConnectNetworkRequest:
-		v, err := s.ownService(&r.Target)
+		v, err := s.changeable(&r.Target)
 		if err != nil {
 			return err
 		}
@@ -32,7 +39,7 @@ func (s *Scope) Check(request any) (err error) {
 		r.Network = a.Network
 		return err
 	case *shoalv1.DisconnectNetworkRequest:
-		v, err := s.ownService(&r.Target)
+		v, err := s.changeable(&r.Target)
 		if err == nil && len(v.Spec.Networks) < 2 { // it would be on the default network then
 			return s.attach(&shoalv1.NetworkAttachment{Network: spec.DefaultNetwork}, v.Spec.Task.Hostname, v)
 		}
@@ -67,10 +74,10 @@ func (s *Scope) Check(request any) (err error) {
 		return err
 	case *shoalv1.MoveVolumeRequest:
 		r.Id = s.ownID(r.Id)
-		return s.volume(r.Name)
+		return s.changeVolume(r.Name)
 	case *shoalv1.FindImageRequest:
 		name, _, _ := strings.Cut(r.Image, "@")
-		return access.MayName(s.Images(), name)
+		return access.MayUseImage(s.Images(), name)
 	case *shoalv1.CheckChangesRequest:
 		return nil // see CheckChange
 	}
@@ -81,7 +88,7 @@ func (s *Scope) unclassified() error {
 	return access.Refusal("user %s may not do that: it needs the role admin", s.user.Name)
 }
 
-// CheckChange is Check for one step of a deploy.
+// CheckChange is Check for one step of a deploy, without the quota: see Excess.
 func (s *Scope) CheckChange(ch *shoalv1.Change) error {
 	switch {
 	case ch.CreateNetwork != nil:
@@ -111,14 +118,11 @@ func (s *Scope) createNetwork(r *shoalv1.CreateNetworkRequest) (err error) {
 	r.Id = s.ownID(r.Id)
 	// Nodes route the virtual IPs of published ports, so a subnet could cut them off from a server.
 	cluster, _ := s.st.Cluster()
-	free := slices.Clone(cluster.Pools)
-	for _, private := range []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"} {
-		free = append(free, netip.MustParsePrefix(private))
-	}
 	for _, text := range r.Subnets {
 		p, _ := netip.ParsePrefix(text)
-		if !slices.ContainsFunc(free, func(f netip.Prefix) bool { return f.Contains(p.Addr()) && f.Bits() <= p.Bits() }) {
-			err = cmp.Or(err, s.needs(spec.GrantSubnet, text, "use the subnet %s, which isn't private", text))
+		if !slices.ContainsFunc(cluster.Pools, func(f netip.Prefix) bool { return f.Contains(p.Addr()) && f.Bits() <= p.Bits() }) {
+			err = cmp.Or(err, s.needs(spec.GrantSubnet, text, "use the subnet %s, which is outside of the cluster's pools %v",
+				text, cluster.Pools))
 		}
 	}
 	return err
@@ -137,6 +141,9 @@ func (s *Scope) replaceBlob(b *shoalv1.Blob) error {
 	if err == nil {
 		b.Name = old.Name
 		b.Labels, err = s.keep(old.Labels, b.Labels)
+	}
+	if err == nil {
+		err = s.mayReplace(old)
 	}
 	return err
 }

@@ -27,7 +27,8 @@ func TestEdgesOfSpecs(t *testing.T) {
 		{mount(bind + `"/srv/{{.Task.Slot}}"`), "bind=/srv:ro", false},
 		{container(`api: "off"`), "", false}, // the spec mounts Docker's socket
 		{`networks {network: "shop_net" aliases: "shop_api"}`, "", true},
-		{`networks {network: "shop_net" aliases: "github.com"}`, "", true},
+		{`networks {network: "shop_net" aliases: "github.com"}`, "network=proxy", true},
+		{`networks {network: "shop_net" aliases: "github.com"}`, "", false}, // shop_db has more rights
 		{container(`image: "postgres:other" pull: "always"`), "", true},
 		{container(`image: "postgres@sha256:` + strings.Repeat("a", 64) + `" pull: "always"`), "", true},
 	} {
@@ -51,7 +52,7 @@ func TestEdgesOfCalls(t *testing.T) {
 			t.Errorf("%v isn't refused: %v", request, err)
 		}
 	}
-	for subnet, allowed := range map[string]bool{"192.168.0.0/16": true, "192.168.0.0/15": false} {
+	for subnet, allowed := range map[string]bool{"10.0.0.0/8": true, "10.0.0.0/7": false, "192.168.77.0/24": false} {
 		if err := s.Check(&shoalv1.CreateNetworkRequest{Name: "shop_new", Subnets: []string{subnet}}); (err == nil) != allowed {
 			t.Errorf("subnet %s: %v, want it allowed: %t", subnet, err, allowed)
 		}

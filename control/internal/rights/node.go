@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"regexp"
-	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
-	"github.com/distribution/reference"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -54,25 +52,25 @@ func (s *Scope) CheckOnNode(request any) (err error) {
 		if mayBeDigest.MatchString(r.Image) {
 			return access.Refusal("user %s may remove an image only by its name and tag", s.user.Name)
 		}
-		return access.MayName(s.Images(), r.Image)
+		return access.MayRemoveImage(s.Images(), r.Image)
 	case *shoalv1.ImagePushRequest:
-		return access.MayName(s.Images(), r.Image)
+		return access.MayUseImage(s.Images(), r.Image)
 	case *shoalv1.ImageFetchRequest:
 		return access.MayName(s.Images(), r.Image)
 	case *shoalv1.ImageSaveRequest:
 		images := s.Images()
 		for _, image := range r.Images {
-			err = cmp.Or(err, access.MayName(images, image))
+			err = cmp.Or(err, access.MayUseImage(images, image))
 		}
 		return err
 	case *shoalv1.VolumeCreateRequest:
-		return cmp.Or(s.volumeKind(r.Driver, r.Options, r.Labels), s.volume(r.Name))
+		return cmp.Or(s.volumeKind(r.Driver, r.Options, r.Labels), s.useVolume(r.Name, "", false))
 	case *shoalv1.VolumeRemoveRequest:
-		return s.volume(r.Name)
-	case *shoalv1.VolumeExportRequest:
-		return s.volume(r.Name)
+		return s.changeVolume(r.Name)
+	case *shoalv1.VolumeExportRequest: // it pauses the writers
+		return s.OwnVolume(r.Name)
 	case *shoalv1.VolumeImportRequest:
-		return s.volume(r.Name)
+		return s.changeVolume(r.Name)
 	}
 	return s.unclassified()
 }
@@ -110,49 +108,4 @@ func (s *Scope) networksOf(t spec.Task) (errs []error) {
 		errs = append(errs, s.attach(&shoalv1.NetworkAttachment{Network: a.Network}, "", spec.Service{}))
 	}
 	return errs
-}
-
-// Images returns which names the user may give to images.
-func (s *Scope) Images() *shoalv1.ImageRights {
-	r := &shoalv1.ImageRights{Stacks: s.user.Stacks, OtherStacks: s.others}
-	for _, g := range s.grants {
-		if g.Kind == spec.GrantImage {
-			r.Granted = append(r.Granted, g.Value)
-		}
-	}
-	for _, image := range s.foreignImages() {
-		name, _, _ := strings.Cut(image, "@")
-		if ref, err := reference.ParseDockerRef(name); err == nil && access.MayName(r, name) == nil {
-			r.InUse = append(r.InUse, ref.String())
-		}
-	}
-	return r
-}
-
-// foreignImages returns the images of the services and tasks outside of the user's stacks.
-func (s *Scope) foreignImages() (out []string) {
-	for v := range s.st.EachService() {
-		if !s.owns(v.Spec.Labels) {
-			out = append(out, v.Spec.Task.Image)
-		}
-	}
-	for t := range s.st.EachSingleTask() {
-		out = append(out, t.Spec.Image)
-	}
-	slices.Sort(out)
-	return slices.Compact(out)
-}
-
-// mayPull refuses a pull that could change which image somebody else's tasks run.
-func (s *Scope) mayPull(image string) error {
-	ref, err := reference.ParseDockerRef(image)
-	if err != nil || strings.Contains(image, "@") {
-		return nil // it sets no tag
-	}
-	for _, other := range s.foreignImages() {
-		if theirs, err := reference.ParseDockerRef(other); err == nil && theirs.String() == ref.String() {
-			return s.needs(spec.GrantImage, reference.FamiliarString(ref), "pull %s again, which others run by that tag", image)
-		}
-	}
-	return nil
 }

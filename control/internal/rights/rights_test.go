@@ -79,7 +79,8 @@ var beyond = map[string]string{
 	`task {labels {key: "net.shoal.stack" value: "blog"}}`:                "",
 	`networks {network: "blog_net"}`:                                      "network=blog_net",
 	`networks {network: "host"}`:                                          "network=host",
-	`networks {network: "proxy" aliases: "DB"}`:                           "network=proxy name=db",
+	`networks {network: "proxy" aliases: "Blog_DB"}`:                      "network=proxy name=blog_db",
+	`ports {published: 7947 protocol: "udp"}`:                             "port=7947",
 	`networks {network: "proxy" aliases: "github.com"}`:                   "network=proxy name=github.com",
 	`networks {network: "shop_net" mac: "02:00:00:00:00:01"}`:             "",
 	`task {hostname: "Blog_db"}`:                                          "name=blog_db",
@@ -197,7 +198,7 @@ func TestCalls(t *testing.T) {
 		{&shoalv1.VolumeImportRequest{}, `name: "STACK_data"`},
 	} {
 		name := string(r.request.ProtoReflect().Descriptor().Name())
-		check := scope(t).Check
+		check := scope(t, "network=proxy").Check // which shop_db is on
 		if strings.HasPrefix(name, "Image") || strings.HasPrefix(name, "Volume") {
 			check = scope(t).CheckOnNode
 		}

@@ -19,12 +19,18 @@ type Scope struct {
 	st     *state.State
 	user   spec.User
 	grants []spec.Grant
-	others []string // stacks that aren't the user's
+	others []string // stacks that aren't the user's, and patterns of them
+
+	locks map[string]bool // see locked; by the IDs of services
+	plain bool            // no service counts as locked, because the scope is finding that out
+
+	private  []state.Private
+	warnings []string
 }
 
 // Of returns a user's scope. It is valid while the state doesn't change.
 func Of(st *state.State, u spec.User) *Scope {
-	s := &Scope{st: st, user: u, others: slices.DeleteFunc(st.Stacks(), u.Deploys)}
+	s := &Scope{st: st, user: u, others: slices.DeleteFunc(st.Stacks(), u.Deploys), locks: map[string]bool{}}
 	for _, text := range u.Grants {
 		if g, err := spec.ParseGrant(text); err == nil {
 			s.grants = append(s.grants, g)
@@ -74,13 +80,8 @@ func (s *Scope) mayUse(kind, name string, labels map[string]string) error {
 
 // stackByName returns the stack whose namespace has a name, or "". The longest stack wins, and of equal ones that of
 // somebody else.
-func (s *Scope) stackByName(name string) (owner string) {
-	for _, stack := range slices.Concat(s.others, s.user.Stacks) {
-		if spec.NameInStack(name, stack) && len(stack) > len(owner) {
-			owner = stack
-		}
-	}
-	return owner
+func (s *Scope) stackByName(name string) string {
+	return spec.StackOfName(name, "_", slices.Concat(s.others, s.user.Stacks))
 }
 
 // ownLabels refuses labels that give an object to another stack.
@@ -106,6 +107,9 @@ func (s *Scope) claim(kind, name string, labels map[string]string, key string) (
 		if stack != "" {
 			why = "the name belongs to stack " + stack
 		}
+		if stack != "" && kind != "service" { // that stack would use it, or couldn't create its own
+			return nil, access.Refusal("user %s may not create %s %s: %s", s.user.Name, kind, name, why)
+		}
 		grant := kind
 		if kind == "service" {
 			grant, name = spec.GrantName, strings.ToLower(name)
@@ -113,10 +117,17 @@ func (s *Scope) claim(kind, name string, labels map[string]string, key string) (
 		if err := s.needs(grant, name, "create %s %s (%s)", kind, name, why); err != nil {
 			return nil, err
 		}
-		stack = s.user.Stacks[0]
+		stack = ""
+		if i := slices.IndexFunc(s.user.Stacks, func(x string) bool { return !strings.Contains(x, "*") }); i >= 0 {
+			stack = s.user.Stacks[i]
+		}
 	}
 	if spec.StackOf(labels) != "" {
 		return labels, nil
+	}
+	if stack == "" {
+		return nil, access.Refusal("%s %s needs a stack, because user %s has only patterns: add the label %s=STACK",
+			kind, name, s.user.Name, key)
 	}
 	return withLabel(labels, key, stack), nil
 }

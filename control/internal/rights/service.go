@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,10 +48,14 @@ func (s *Scope) updateService(r *shoalv1.UpdateServiceRequest) error {
 
 // serviceSpec checks a spec of a service that is as old now. It names all that isn't allowed.
 func (s *Scope) serviceSpec(sp *shoalv1.ServiceSpec, old spec.Service) error {
+	return all(s.specErrors(sp, old))
+}
+
+func (s *Scope) specErrors(sp *shoalv1.ServiceSpec, old spec.Service) []error {
 	if field := access.ForAdmins(sp.ProtoReflect()); field != "" {
-		return access.Refusal("user %s may not set the field %s: it needs the role admin", s.user.Name, field)
+		return []error{access.Refusal("user %s may not set the field %s: it needs the role admin", s.user.Name, field)}
 	}
-	errs := s.task(sp.GetTask(), sp.Name, len(sp.Attach) > 0)
+	errs := s.task(sp.GetTask(), cmp.Or(sp.Name, old.Spec.Name), len(sp.Attach) > 0)
 	if len(sp.Attach) > 0 {
 		errs = append(errs, s.needs(spec.GrantAttach, "", "select attached containers"))
 	}
@@ -69,7 +72,7 @@ func (s *Scope) serviceSpec(sp *shoalv1.ServiceSpec, old spec.Service) error {
 	if sp.Egress != "" {
 		errs = append(errs, s.needs(spec.GrantAddress, sp.Egress, "use the floating address %s", sp.Egress))
 	}
-	return all(append(errs, s.routes(sp.Routes, old)...))
+	return append(errs, s.routes(sp.Routes, old)...)
 }
 
 // all returns the first error that is no refusal, or else the first few refusals as one.
@@ -91,92 +94,14 @@ func all(errs []error) error {
 	return access.Refusal("%s", strings.Join(texts, "\n"))
 }
 
-// attach checks a network of a service, and the names that the service gets there.
-func (s *Scope) attach(a *shoalv1.NetworkAttachment, hostname string, old spec.Service) error {
-	n, err := s.st.Network(a.Network)
-	if err != nil {
-		return err
-	}
-	a.Network = n.ID
-	if err := s.mayUse(spec.GrantNetwork, n.Name, n.Labels); err != nil {
-		return err
-	}
-	names := slices.DeleteFunc(slices.Clone(a.Aliases), func(x string) bool { return slices.Contains(old.AliasesOn(n.ID), x) })
-	if hostname != "" && (hostname != old.Spec.Task.Hostname || !old.On(n.ID)) {
-		names = append(names, hostname)
-	}
-	if len(names) == 0 || !n.Wired() {
-		return nil
-	}
-	taken, shared := s.namesSeenOn(n.ID)
-	for _, name := range names {
-		plain, low, why := plainFields.ReplaceAllString(name, "x"), strings.ToLower(name), ""
-		switch stack := s.stackByName(name); {
-		case stack != "" && !s.user.Deploys(stack):
-			why = "belongs to stack " + stack
-		case taken[low] != "":
-			why = "others there use for " + taken[low]
-		case (shared || !s.owns(n.Labels)) && strings.ContainsAny(plain, ".{"):
-			why = "could hide a host from others there"
-		default:
-			continue
-		}
-		err = cmp.Or(err, s.needs(spec.GrantName, low, "have the name %s on network %s, which %s", name, n.Name, why))
-	}
-	return err
-}
-
-// plainFields matches the actions of templates whose results a user can't choose.
-var plainFields = regexp.MustCompile(`\{\{\s*\.(Service\.(ID|Name)|Node\.(ID|Hostname)|Task\.(ID|Name|Slot))\s*\}\}`)
-
-// namesSeenOn returns the names that the members of a network resolve, as far as both belong to others: also the
-// names on their other networks. It says whose each name is. shared is false if the network has no such members.
-func (s *Scope) namesSeenOn(network string) (names map[string]string, shared bool) {
-	type member struct {
-		who   string
-		names map[string][]string // by network
-	}
-	var members []member
-	for v := range s.st.EachService() {
-		if m := (member{"service " + v.Spec.Name, map[string][]string{}}); !s.owns(v.Spec.Labels) {
-			for _, a := range v.Spec.Networks {
-				m.names[a.Network] = append([]string{v.Spec.Name}, a.Aliases...)
-			}
-			members = append(members, m)
-		}
-	}
-	for t := range s.st.EachSingleTask() {
-		m := member{"task " + t.Name, map[string][]string{}}
-		for _, a := range t.Attachments {
-			m.names[a.Network] = append([]string{t.Name}, a.Aliases...)
-		}
-		members = append(members, m)
-	}
-	seen := map[string]bool{}
-	for _, m := range members {
-		for other := range m.names {
-			seen[other] = seen[other] || m.names[network] != nil
-		}
-	}
-	names = map[string]string{}
-	for _, m := range members {
-		for on, list := range m.names {
-			for _, name := range list {
-				if seen[on] {
-					names[strings.ToLower(name)] = m.who
-				}
-			}
-		}
-	}
-	return names, seen[network]
-}
-
 // firstFreePort is the lowest port at which a node's own servers aren't expected.
 const firstFreePort = 1024
 
 func (s *Scope) port(p *shoalv1.Port) (err error) {
 	if n := p.Published; n != 0 && n < firstFreePort && n != spec.HTTPPort && n != spec.HTTPSPort {
 		err = s.needs(spec.GrantPort, strconv.Itoa(int(n)), "publish port %d, which is below %d", n, firstFreePort)
+	} else if p.Protocol == spec.UDP && s.ofWireGuard(int(n)) {
+		err = s.needs(spec.GrantPort, strconv.Itoa(int(n)), "publish port %d/udp, which encrypted networks need", n)
 	}
 	at := p.Floating
 	if a, _ := netip.ParseAddr(p.Addr); at == "" && !a.IsUnspecified() {
@@ -188,7 +113,18 @@ func (s *Scope) port(p *shoalv1.Port) (err error) {
 	return err
 }
 
-// routes refuses hosts that another stack has, whatever the path: paths of one host share their cookies.
+// ofWireGuard reports whether a node uses a UDP port for encrypted networks, or will by default.
+func (s *Scope) ofWireGuard(port int) bool {
+	from := func(first int) bool { return port >= first && port < first+spec.MaxEncryptionKeys }
+	return from(spec.DefaultEncryptionPort) || len(s.st.NodesWhere(func(n *spec.Node) bool {
+		return slices.ContainsFunc(n.EncryptionKeys, func(k spec.EncryptionKey) bool {
+			return from(k.Port - int(k.Generation%spec.MaxEncryptionKeys))
+		})
+	})) > 0
+}
+
+// routes refuses hosts that another stack has, whatever the path: paths of one host share their cookies. The
+// routes of the user's guests don't count.
 func (s *Scope) routes(routes []*shoalv1.Route, old spec.Service) (errs []error) {
 	if len(routes) == 0 {
 		return nil
@@ -198,10 +134,19 @@ func (s *Scope) routes(routes []*shoalv1.Route, old spec.Service) (errs []error)
 		had[r.Name()] = true
 	}
 	wildcardOf := func(host string) string { _, domain, _ := strings.Cut(host, "."); return "*." + domain }
+	own := map[string]bool{}
+	for v := range s.st.EachService() {
+		for _, r := range v.Spec.Routes {
+			if s.owns(v.Spec.Labels) {
+				own[r.Host], own[wildcardOf(r.Host)+" below"] = true, true
+			}
+		}
+	}
 	hosts, below := map[string]string{}, map[string]string{} // services by host, and by the wildcard above a host
 	for v := range s.st.EachService() {
-		if !s.owns(v.Spec.Labels) {
-			for _, r := range v.Spec.Routes {
+		for _, r := range v.Spec.Routes {
+			shares := own[r.Host] || own[wildcardOf(r.Host)] || own[r.Host+" below"]
+			if !s.owns(v.Spec.Labels) && (!shares || !s.isGuest(spec.StackOf(v.Spec.Labels), spec.GrantRoute, r.Host)) {
 				hosts[r.Host], below[wildcardOf(r.Host)] = v.Spec.Name, v.Spec.Name
 			}
 		}

@@ -91,7 +91,7 @@ func (s *Scope) mount(m *shoalv1.Mount, service string, readOnlyAPI bool) error 
 		if err := s.volumeKind(m.Driver, m.DriverOpts, m.Labels); err != nil || m.Source == "" {
 			return err
 		}
-		return s.volume(serviceName.ReplaceAllLiteralString(m.Source, service))
+		return s.useVolume(m.Source, service, !m.ReadOnly)
 	}
 	return s.unclassified()
 }
@@ -121,36 +121,4 @@ func (s *Scope) volumeKind(driver string, options, labels map[string]string) err
 		return cmp.Or(s.needs(spec.GrantVolumeOptions, "", "give a volume options"), s.ownLabels(labels))
 	}
 	return s.ownLabels(labels)
-}
-
-var serviceName = regexp.MustCompile(`\{\{\s*\.Service\.Name\s*\}\}`)
-
-// volume checks the name of a volume, which may have templates. A volume belongs to the stack that its labels name,
-// or else to the one that its name begins with.
-func (s *Scope) volume(name string) error {
-	pattern := plainFields.ReplaceAllLiteralString(name, "*")
-	if strings.Contains(pattern, "{{") {
-		return access.Refusal("user %s may not use volume %s: its name may have only plain fields, like {{.Task.Slot}}",
-			s.user.Name, name)
-	}
-	labeled := false
-	for has, stack := range s.st.VolumeStacks() {
-		if spec.MatchPattern(pattern, has) && !s.user.Deploys(stack) {
-			return s.needs(spec.GrantVolume, pattern, "use volume %s, which belongs to stack %s", has, stack)
-		}
-		labeled = labeled || has == pattern
-	}
-	for v := range s.st.EachService() { // nodes report a new volume after a while
-		for _, m := range v.Spec.Task.Mounts {
-			stack := spec.StackOf(m.Labels)
-			if m.Type == spec.MountVolume && stack != "" && !s.user.Deploys(stack) && !labeled &&
-				spec.MatchPattern(pattern, m.Source) {
-				return s.needs(spec.GrantVolume, pattern, "use volume %s, which belongs to stack %s", m.Source, stack)
-			}
-		}
-	}
-	if labeled || s.user.Deploys(s.stackByName(pattern)) {
-		return nil
-	}
-	return s.needs(spec.GrantVolume, pattern, "use volume %s, whose name doesn't begin with %s_", name, s.user.Stacks[0])
 }

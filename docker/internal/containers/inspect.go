@@ -63,6 +63,14 @@ func (c Container) Inspect(nets docker.Networks) (Inspect, error) {
 
 // completeDerived adds to a configuration that no client has posted.
 func completeDerived(d *container.InspectResponse, t spec.Task) {
+	d.HostConfig.CapAdd, d.HostConfig.CapDrop = slices.Clone(d.HostConfig.CapAdd), slices.Clone(d.HostConfig.CapDrop)
+	for _, caps := range [][]string{d.HostConfig.CapAdd, d.HostConfig.CapDrop} {
+		for i, name := range caps {
+			if name = spec.CapabilityName(name); name != "ALL" && t.Service != "" {
+				caps[i] = "CAP_" + name
+			}
+		}
+	}
 	if t.Spec.StopGrace > 0 {
 		d.Config.StopTimeout = new(int(t.Spec.StopGrace / time.Second))
 	}

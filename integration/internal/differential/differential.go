@@ -42,7 +42,7 @@ func (p Pair) Run(ctx context.Context, calls []Call) (found []Difference, err er
 		if err := both(sides, step); err != nil {
 			return nil, fmt.Errorf("call %d: %w", i+1, err)
 		}
-		if found = compare(i, sides[0].seen, sides[1].seen); len(found) > 0 {
+		if found = compare(i, sides[0].seen, sides[1].seen, Accepted); len(found) > 0 {
 			break
 		}
 	}
@@ -60,12 +60,12 @@ func both(sides [2]*run, step func(*run)) error {
 	return errors.Join(sides[0].err, sides[1].err)
 }
 
-func compare(step int, reference, tested facts) (out []Difference) {
+func compare(step int, reference, tested facts, accepted []Known) (out []Difference) {
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(reference)), maps.Keys(tested))
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
 		d := Difference{Step: step, Key: key, Reference: reference[key], Tested: tested[key]}
-		if d.Reference != d.Tested && !slices.ContainsFunc(Accepted, d.is) {
+		if d.Reference != d.Tested && !slices.ContainsFunc(accepted, d.is) {
 			out = append(out, d)
 		}
 	}

@@ -9,12 +9,14 @@ import (
 )
 
 func TestTheManualShowsAccepted(t *testing.T) {
-	want := "| in Shoal | why |\n|---|---|\n"
-	for _, k := range Accepted {
-		want += "| " + k.What + " | " + k.Why + " |\n"
-	}
-	if b, err := os.ReadFile("../../../docs/from-swarm.md"); err != nil || !strings.Contains(string(b), want+"\n") {
-		t.Errorf("docs/from-swarm.md (%v) lacks this table:\n%s", err, want)
+	for _, list := range [][]Known{Accepted, AcceptedOfSwarms} {
+		want := "| in Shoal | why |\n|---|---|\n"
+		for _, k := range list {
+			want += "| " + k.What + " | " + k.Why + " |\n"
+		}
+		if b, err := os.ReadFile("../../../docs/from-swarm.md"); err != nil || !strings.Contains(string(b), want+"\n") {
+			t.Errorf("docs/from-swarm.md (%v) lacks this table:\n%s", err, want)
+		}
 	}
 }
 
@@ -52,7 +54,7 @@ func TestShrink(t *testing.T) {
 
 func TestCompare(t *testing.T) {
 	got := compare(2, facts{"stop.status": "500", "start.status": "204", "container.ctr1.Config.User": "web"},
-		facts{"stop.status": "409", "start.status": "400"})
+		facts{"stop.status": "409", "start.status": "400"}, Accepted)
 	want := []Difference{{2, "container.ctr1.Config.User", "web", ""}, {2, "start.status", "204", "400"}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v", got)

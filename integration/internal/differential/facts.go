@@ -80,7 +80,8 @@ func (r *run) plain(s string) string {
 
 // Fields whose values differ from one run to the next. Only whether they are set is compared.
 var (
-	varying  = regexp.MustCompile(`\.(Pid|Created|EndpointID|Error|NetworkID|MacAddress|IPPrefixLen)$`)
+	varying = regexp.MustCompile(`\.(Pid|Created|EndpointID|Error|NetworkID|MacAddress|IPPrefixLen)$|` +
+		`\.(PID|Version\.Index|TLSInfo\.\w+|EngineVersion|Description\.Hostname|ManagerStatus\.Addr)$`)
 	duration = regexp.MustCompile(`(Less than a|About a|\d+) (second|minute)s?`)
 )
 

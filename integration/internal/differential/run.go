@@ -27,6 +27,9 @@ type run struct {
 	counts map[string]int    // of IDs, by kind
 	loose  map[string]bool   // IDs of containers whose events of networks and volumes aren't compared: see [Accepted]
 
+	service string // the name of a Life's service
+	alone   bool   // see Life.Alone
+
 	seen facts // of the present step
 	err  error // the first of the present step
 }

@@ -48,6 +48,16 @@ func Task(known spec.Cause, message string) spec.Cause {
 	return read(message, taskForms...)
 }
 
+// Public is cause.Public for a message that may lack its cause. Words alone never make a detail public, except
+// those that only the managers write.
+func Public(known spec.Cause, message string) spec.Cause {
+	c := Task(known, message)
+	if known.Code == "" && (c.Code == cause.NoImage || c.Code == cause.OutOfMemory) {
+		c.Code = cause.Other
+	}
+	return cause.Public(c)
+}
+
 var checkOutput = pattern(`(exit status \d+): .*`)
 
 // WithoutOutput cuts a text off before the output of a health check.

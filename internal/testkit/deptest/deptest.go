@@ -91,7 +91,7 @@ var Rules = []Rule{
 	{From: "./control/internal/...", To: "./control", Why: "a part of the manager declares what it needs in its Config"},
 	{From: "...", To: "github.com/hashicorp/raft", Except: []string{"./control"}, Why: "control hides raft"},
 	{From: "...", To: "crypto/tls", Except: []string{"./peer", "./ui", "./internal/certpem", "./internal/proxy/server",
-		"./internal/testkit/chaos"},
+		"./internal/testkit/chaos", "./cmd/shoal/internal/contexts"}, // contexts: for HTTPS proxies, and as Docker's client
 		Why: "one listener and one dialer between nodes, and one listener for browsers"},
 	{From: "...", To: "github.com/containerd/containerd/v2/client", Except: []string{"./runtime/container"}, Why: "runtime/container hides containerd"},
 	{From: "...", To: "github.com/containernetworking/cni/pkg/skel", Except: []string{"./cni"}, Why: "package cni is the plugin"},

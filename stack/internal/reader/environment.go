@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -84,6 +85,8 @@ func (r *reader) readFiles(l *layer, name string, s map[string]any) error {
 	return nil
 }
 
+var quotedOrCommented = regexp.MustCompile(`^".*"$|^'.*'$|\s#`)
+
 // readEnvFile adds the variables of a file to env. As in 'docker stack', quotes and $ are part of a value.
 func (r *reader) readEnvFile(l *layer, path string, env map[string]any) error {
 	text, err := r.readText(path)
@@ -105,9 +108,16 @@ func (r *reader) readEnvFile(l *layer, path string, env map[string]any) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
+	var literal []string
 	for _, line := range lines {
 		name, value, _ := strings.Cut(line, "=")
-		env[name] = value
+		if env[name] = value; quotedOrCommented.MatchString(value) {
+			literal = append(literal, name)
+		}
+	}
+	if len(literal) > 0 && !l.docker {
+		r.warn("%s: the values of %s keep their quotes and comments, as with 'docker stack', though Compose removes them: "+
+			"write the bare values", path, strings.Join(literal, ", "))
 	}
 	return nil
 }

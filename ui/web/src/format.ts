@@ -29,6 +29,14 @@ export function bytes(n: number): string {
   return `${Number((n / 1000 ** power).toPrecision(3))} ${units[power]}`;
 }
 
+/** Memory has binary units, as in its limits. */
+export function memoryBytes(n: number): string {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+  const power = Math.floor(Math.log2(Math.max(n, 1)) / 10);
+  const value = n / 1024 ** power;
+  return `${value < 100 ? Number(value.toPrecision(3)) : Math.round(value)} ${units[power]}`;
+}
+
 /** Lists the first names, and counts the others. */
 export function few(names: string[], most: number): string {
   const more = names.length > most ? ` and ${number(names.length - most)} more` : "";

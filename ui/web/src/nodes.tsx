@@ -1,7 +1,7 @@
 // All nodes, and one node.
 import { ChangeButton } from "./change";
 import { Events } from "./events";
-import { bytes, count, facts, search } from "./format";
+import { count, facts, memoryBytes, search } from "./format";
 import { Empty, Section, usePage, useSearch } from "./parts";
 import { Problems, severity } from "./problems";
 import { allNodes, cluster, problemsOfNode, tasksOnNode } from "./store";
@@ -96,7 +96,7 @@ export function NodePage({ node, mayChange }: { node: Node; mayChange: boolean }
               availability,
               node.addr,
               node.cpus && count(node.cpus, "CPU"),
-              node.memory && bytes(node.memory),
+              node.memory && memoryBytes(node.memory),
               node.build,
             )}
           </p>

@@ -60,7 +60,7 @@ function Charts({ hour }: { hour: LastHour }) {
     hour.minutes.map((minute) => sum(counters.map((counter) => minute[counter] ?? 0)));
   const total = (counter: Counter, format = number) => `${format(sum(series(counter)))} ${counter}`;
   if (!hour.minutes.some((minute) => Object.values(minute).some(Boolean))) {
-    return <Empty>No connections and no traffic.</Empty>;
+    return <Empty>No connections to its virtual IP or ports. Routes count their requests themselves.</Empty>;
   }
   return (
     <div class="charts">

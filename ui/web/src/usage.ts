@@ -1,5 +1,5 @@
 // Processors and memory that tasks and nodes use.
-import { bytes, facts } from "./format";
+import { facts, memoryBytes } from "./format";
 import { usePoll } from "./hooks";
 
 interface Load {
@@ -20,5 +20,5 @@ export const useUsage = (of: Partial<Record<"service" | "node", string>> = {}) =
 export const loadText = ({ cpu, memory, limit }: Load = {}) =>
   facts(
     cpu !== undefined && `CPU ${cpu.toFixed(cpu < 10 ? 1 : 0)}%`,
-    memory !== undefined && bytes(memory) + (limit ? ` of ${bytes(limit)}` : ""),
+    memory !== undefined && memoryBytes(memory) + (limit ? ` of ${memoryBytes(limit)}` : ""),
   );

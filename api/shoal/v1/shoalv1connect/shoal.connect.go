@@ -150,6 +150,8 @@ const (
 	// ControlRotateEncryptionProcedure is the fully-qualified name of the Control's RotateEncryption
 	// RPC.
 	ControlRotateEncryptionProcedure = "/shoal.v1.Control/RotateEncryption"
+	// ControlSetAutolockProcedure is the fully-qualified name of the Control's SetAutolock RPC.
+	ControlSetAutolockProcedure = "/shoal.v1.Control/SetAutolock"
 	// ControlUnlockKeyProcedure is the fully-qualified name of the Control's UnlockKey RPC.
 	ControlUnlockKeyProcedure = "/shoal.v1.Control/UnlockKey"
 	// ControlSaveSnapshotProcedure is the fully-qualified name of the Control's SaveSnapshot RPC.
@@ -188,6 +190,8 @@ const (
 	ControlLeaveNodeProcedure = "/shoal.v1.Control/LeaveNode"
 	// ControlJoinNodeProcedure is the fully-qualified name of the Control's JoinNode RPC.
 	ControlJoinNodeProcedure = "/shoal.v1.Control/JoinNode"
+	// ControlAdoptProcedure is the fully-qualified name of the Control's Adopt RPC.
+	ControlAdoptProcedure = "/shoal.v1.Control/Adopt"
 	// ControlAdmitManagerProcedure is the fully-qualified name of the Control's AdmitManager RPC.
 	ControlAdmitManagerProcedure = "/shoal.v1.Control/AdmitManager"
 	// ControlAssignmentsProcedure is the fully-qualified name of the Control's Assignments RPC.
@@ -391,6 +395,8 @@ type ControlClient interface {
 	RotateCA(context.Context, *connect.Request[v1.RotateCARequest]) (*connect.Response[v1.RotateCAResponse], error)
 	// RotateEncryption gives encrypted networks new keys. Every node makes its own.
 	RotateEncryption(context.Context, *connect.Request[v1.RotateEncryptionRequest]) (*connect.Response[v1.RotateEncryptionResponse], error)
+	// Returns when the change is stored; ShowCluster tells how far the managers are.
+	SetAutolock(context.Context, *connect.Request[v1.SetAutolockRequest]) (*connect.Response[v1.SetAutolockResponse], error)
 	UnlockKey(context.Context, *connect.Request[v1.UnlockKeyRequest]) (*connect.Response[v1.UnlockKeyResponse], error)
 	// SaveSnapshot returns all that the managers hold, their keys included.
 	SaveSnapshot(context.Context, *connect.Request[v1.SaveSnapshotRequest]) (*connect.Response[v1.SaveSnapshotResponse], error)
@@ -418,6 +424,7 @@ type ControlClient interface {
 	LeaveNode(context.Context, *connect.Request[v1.LeaveNodeRequest]) (*connect.Response[v1.LeaveNodeResponse], error)
 	JoinNode(context.Context, *connect.Request[v1.JoinNodeRequest]) (*connect.Response[v1.JoinNodeResponse], error)
 	// AdmitManager lets a manager without a store begin anew, as a new voter.
+	Adopt(context.Context, *connect.Request[v1.AdoptRequest]) (*connect.Response[v1.AdoptResponse], error)
 	AdmitManager(context.Context, *connect.Request[v1.AdmitManagerRequest]) (*connect.Response[v1.AdmitManagerResponse], error)
 	Assignments(context.Context, *connect.Request[v1.AssignmentsRequest]) (*connect.ServerStreamForClient[v1.AssignmentsResponse], error)
 	Report(context.Context, *connect.Request[v1.ReportRequest]) (*connect.Response[v1.ReportResponse], error)
@@ -748,6 +755,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("RotateEncryption")),
 			connect.WithClientOptions(opts...),
 		),
+		setAutolock: connect.NewClient[v1.SetAutolockRequest, v1.SetAutolockResponse](
+			httpClient,
+			baseURL+ControlSetAutolockProcedure,
+			connect.WithSchema(controlMethods.ByName("SetAutolock")),
+			connect.WithClientOptions(opts...),
+		),
 		unlockKey: connect.NewClient[v1.UnlockKeyRequest, v1.UnlockKeyResponse](
 			httpClient,
 			baseURL+ControlUnlockKeyProcedure,
@@ -854,6 +867,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+ControlJoinNodeProcedure,
 			connect.WithSchema(controlMethods.ByName("JoinNode")),
+			connect.WithClientOptions(opts...),
+		),
+		adopt: connect.NewClient[v1.AdoptRequest, v1.AdoptResponse](
+			httpClient,
+			baseURL+ControlAdoptProcedure,
+			connect.WithSchema(controlMethods.ByName("Adopt")),
 			connect.WithClientOptions(opts...),
 		),
 		admitManager: connect.NewClient[v1.AdmitManagerRequest, v1.AdmitManagerResponse](
@@ -988,6 +1007,7 @@ type controlClient struct {
 	showCA            *connect.Client[v1.ShowCARequest, v1.ShowCAResponse]
 	rotateCA          *connect.Client[v1.RotateCARequest, v1.RotateCAResponse]
 	rotateEncryption  *connect.Client[v1.RotateEncryptionRequest, v1.RotateEncryptionResponse]
+	setAutolock       *connect.Client[v1.SetAutolockRequest, v1.SetAutolockResponse]
 	unlockKey         *connect.Client[v1.UnlockKeyRequest, v1.UnlockKeyResponse]
 	saveSnapshot      *connect.Client[v1.SaveSnapshotRequest, v1.SaveSnapshotResponse]
 	createUser        *connect.Client[v1.CreateUserRequest, v1.CreateUserResponse]
@@ -1006,6 +1026,7 @@ type controlClient struct {
 	renewCertificate  *connect.Client[v1.RenewCertificateRequest, v1.RenewCertificateResponse]
 	leaveNode         *connect.Client[v1.LeaveNodeRequest, v1.LeaveNodeResponse]
 	joinNode          *connect.Client[v1.JoinNodeRequest, v1.JoinNodeResponse]
+	adopt             *connect.Client[v1.AdoptRequest, v1.AdoptResponse]
 	admitManager      *connect.Client[v1.AdmitManagerRequest, v1.AdmitManagerResponse]
 	assignments       *connect.Client[v1.AssignmentsRequest, v1.AssignmentsResponse]
 	report            *connect.Client[v1.ReportRequest, v1.ReportResponse]
@@ -1266,6 +1287,11 @@ func (c *controlClient) RotateEncryption(ctx context.Context, req *connect.Reque
 	return c.rotateEncryption.CallUnary(ctx, req)
 }
 
+// SetAutolock calls shoal.v1.Control.SetAutolock.
+func (c *controlClient) SetAutolock(ctx context.Context, req *connect.Request[v1.SetAutolockRequest]) (*connect.Response[v1.SetAutolockResponse], error) {
+	return c.setAutolock.CallUnary(ctx, req)
+}
+
 // UnlockKey calls shoal.v1.Control.UnlockKey.
 func (c *controlClient) UnlockKey(ctx context.Context, req *connect.Request[v1.UnlockKeyRequest]) (*connect.Response[v1.UnlockKeyResponse], error) {
 	return c.unlockKey.CallUnary(ctx, req)
@@ -1354,6 +1380,11 @@ func (c *controlClient) LeaveNode(ctx context.Context, req *connect.Request[v1.L
 // JoinNode calls shoal.v1.Control.JoinNode.
 func (c *controlClient) JoinNode(ctx context.Context, req *connect.Request[v1.JoinNodeRequest]) (*connect.Response[v1.JoinNodeResponse], error) {
 	return c.joinNode.CallUnary(ctx, req)
+}
+
+// Adopt calls shoal.v1.Control.Adopt.
+func (c *controlClient) Adopt(ctx context.Context, req *connect.Request[v1.AdoptRequest]) (*connect.Response[v1.AdoptResponse], error) {
+	return c.adopt.CallUnary(ctx, req)
 }
 
 // AdmitManager calls shoal.v1.Control.AdmitManager.
@@ -1492,6 +1523,8 @@ type ControlHandler interface {
 	RotateCA(context.Context, *connect.Request[v1.RotateCARequest]) (*connect.Response[v1.RotateCAResponse], error)
 	// RotateEncryption gives encrypted networks new keys. Every node makes its own.
 	RotateEncryption(context.Context, *connect.Request[v1.RotateEncryptionRequest]) (*connect.Response[v1.RotateEncryptionResponse], error)
+	// Returns when the change is stored; ShowCluster tells how far the managers are.
+	SetAutolock(context.Context, *connect.Request[v1.SetAutolockRequest]) (*connect.Response[v1.SetAutolockResponse], error)
 	UnlockKey(context.Context, *connect.Request[v1.UnlockKeyRequest]) (*connect.Response[v1.UnlockKeyResponse], error)
 	// SaveSnapshot returns all that the managers hold, their keys included.
 	SaveSnapshot(context.Context, *connect.Request[v1.SaveSnapshotRequest]) (*connect.Response[v1.SaveSnapshotResponse], error)
@@ -1519,6 +1552,7 @@ type ControlHandler interface {
 	LeaveNode(context.Context, *connect.Request[v1.LeaveNodeRequest]) (*connect.Response[v1.LeaveNodeResponse], error)
 	JoinNode(context.Context, *connect.Request[v1.JoinNodeRequest]) (*connect.Response[v1.JoinNodeResponse], error)
 	// AdmitManager lets a manager without a store begin anew, as a new voter.
+	Adopt(context.Context, *connect.Request[v1.AdoptRequest]) (*connect.Response[v1.AdoptResponse], error)
 	AdmitManager(context.Context, *connect.Request[v1.AdmitManagerRequest]) (*connect.Response[v1.AdmitManagerResponse], error)
 	Assignments(context.Context, *connect.Request[v1.AssignmentsRequest], *connect.ServerStream[v1.AssignmentsResponse]) error
 	Report(context.Context, *connect.Request[v1.ReportRequest]) (*connect.Response[v1.ReportResponse], error)
@@ -1845,6 +1879,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("RotateEncryption")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlSetAutolockHandler := connect.NewUnaryHandler(
+		ControlSetAutolockProcedure,
+		svc.SetAutolock,
+		connect.WithSchema(controlMethods.ByName("SetAutolock")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlUnlockKeyHandler := connect.NewUnaryHandler(
 		ControlUnlockKeyProcedure,
 		svc.UnlockKey,
@@ -1951,6 +1991,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		ControlJoinNodeProcedure,
 		svc.JoinNode,
 		connect.WithSchema(controlMethods.ByName("JoinNode")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlAdoptHandler := connect.NewUnaryHandler(
+		ControlAdoptProcedure,
+		svc.Adopt,
+		connect.WithSchema(controlMethods.ByName("Adopt")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlAdmitManagerHandler := connect.NewUnaryHandler(
@@ -2131,6 +2177,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlRotateCAHandler.ServeHTTP(w, r)
 		case ControlRotateEncryptionProcedure:
 			controlRotateEncryptionHandler.ServeHTTP(w, r)
+		case ControlSetAutolockProcedure:
+			controlSetAutolockHandler.ServeHTTP(w, r)
 		case ControlUnlockKeyProcedure:
 			controlUnlockKeyHandler.ServeHTTP(w, r)
 		case ControlSaveSnapshotProcedure:
@@ -2167,6 +2215,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlLeaveNodeHandler.ServeHTTP(w, r)
 		case ControlJoinNodeProcedure:
 			controlJoinNodeHandler.ServeHTTP(w, r)
+		case ControlAdoptProcedure:
+			controlAdoptHandler.ServeHTTP(w, r)
 		case ControlAdmitManagerProcedure:
 			controlAdmitManagerHandler.ServeHTTP(w, r)
 		case ControlAssignmentsProcedure:
@@ -2398,6 +2448,10 @@ func (UnimplementedControlHandler) RotateEncryption(context.Context, *connect.Re
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RotateEncryption is not implemented"))
 }
 
+func (UnimplementedControlHandler) SetAutolock(context.Context, *connect.Request[v1.SetAutolockRequest]) (*connect.Response[v1.SetAutolockResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.SetAutolock is not implemented"))
+}
+
 func (UnimplementedControlHandler) UnlockKey(context.Context, *connect.Request[v1.UnlockKeyRequest]) (*connect.Response[v1.UnlockKeyResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.UnlockKey is not implemented"))
 }
@@ -2468,6 +2522,10 @@ func (UnimplementedControlHandler) LeaveNode(context.Context, *connect.Request[v
 
 func (UnimplementedControlHandler) JoinNode(context.Context, *connect.Request[v1.JoinNodeRequest]) (*connect.Response[v1.JoinNodeResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.JoinNode is not implemented"))
+}
+
+func (UnimplementedControlHandler) Adopt(context.Context, *connect.Request[v1.AdoptRequest]) (*connect.Response[v1.AdoptResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.Adopt is not implemented"))
 }
 
 func (UnimplementedControlHandler) AdmitManager(context.Context, *connect.Request[v1.AdmitManagerRequest]) (*connect.Response[v1.AdmitManagerResponse], error) {

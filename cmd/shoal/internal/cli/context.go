@@ -2,14 +2,17 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"net/http"
 	"os"
 	"runtime"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
 )
@@ -19,7 +22,7 @@ func (c *Env) GlobalFlags(root *cobra.Command) {
 	f := root.PersistentFlags()
 	f.StringVar(&c.Socket, "socket", cmp.Or(os.Getenv("SHOAL_SOCKET"), DefaultSocket),
 		"unix socket of the agent (or set $SHOAL_SOCKET)")
-	f.StringVar(&c.context, "context", "", "context to use, instead of the current one (or set $SHOAL_CONTEXT)")
+	f.StringVar(&c.context, "context", "", "context, or file with a credential, to use instead of the current one (or set $SHOAL_CONTEXT)")
 	c.socketGiven = func() bool { return f.Changed("socket") }
 	_ = root.RegisterFlagCompletionFunc("context", ContextNames)
 }
@@ -29,8 +32,12 @@ func ContextNames(*cobra.Command, []string, string) ([]string, cobra.ShellCompDi
 	return append(contexts.Names(), contexts.Default), cobra.ShellCompDirectiveNoFileComp
 }
 
-// Context returns the name of the context that commands use. Flags go before variables, and a socket before a context.
-func (c *Env) Context() string {
+// Context returns the name of the context that commands use.
+func (c *Env) Context() string { return contexts.Label(c.contextRef()) }
+
+// contextRef returns what chooses the context: see contexts.Open. Flags go before variables, and a socket before a
+// context.
+func (c *Env) contextRef() string {
 	switch {
 	case c.context != "":
 		return c.context
@@ -50,7 +57,7 @@ func (c *Env) connect() *client.Client {
 	if name == contexts.Default {
 		return client.New(c.Socket)
 	}
-	saved, err := contexts.Load(name)
+	saved, err := contexts.Open(c.contextRef())
 	if c.context != "" && c.socketGiven() {
 		err = errors.New("--socket and --context both choose the agent: use one of them")
 	}
@@ -68,4 +75,21 @@ func (f failing) Do(r *http.Request) (*http.Response, error) {
 		_ = r.Body.Close()
 	}
 	return nil, connect.NewError(connect.CodeFailedPrecondition, f.err)
+}
+
+// loginWait bounds LoggedOut.
+const loginWait = 2 * time.Second
+
+// LoggedOut returns why the cluster no longer accepts the context's key, or nil.
+func (c *Env) LoggedOut(ctx context.Context) error {
+	if c.Context() == contexts.Default {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, loginWait)
+	defer cancel()
+	_, err := c.Control().ShowLogin(ctx, connect.NewRequest(&shoalv1.ShowLoginRequest{}))
+	if connect.CodeOf(err) != connect.CodeUnauthenticated {
+		return nil
+	}
+	return err
 }

@@ -12,6 +12,6 @@ import (
 func Commands(c *cli.Env, ownAddr func(netip.Addr) bool) []*cobra.Command {
 	return []*cobra.Command{
 		initCmd(c, ownAddr), joinCmd(c), leaveCmd(c), infoCmd(c), versionCmd(c), doctorCmd(c),
-		tokenCmd(c), caCmd(c), unlockCmd(c), unlockKeyCmd(c),
+		tokenCmd(c), caCmd(c), unlockCmd(c), unlockKeyCmd(c), clusterCmd(c),
 	}
 }

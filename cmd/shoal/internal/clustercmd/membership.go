@@ -140,8 +140,9 @@ no token. It is only needed if all nodes have got other addresses at once.`,
 	bindFlags(cmd.Flags(), &req.ListenAddr, &req.DataPathAddr)
 	cmd.Flags().StringVar(&req.Token, "token", "", "join token, which 'shoal token show' prints on a manager")
 	cmd.Flags().StringVar(&req.Role, "role", "", "fail unless the token is for this role: manager or worker (default: accept both)")
+	cmd.Flags().StringVar(&req.Availability, "availability", "", "availability of the new node: active, pause or drain (default active)")
 	cmd.Flags().BoolVar(&req.Rejoin, "rejoin", false, "stay the same node, and look for this cluster's managers at HOST")
-	for _, other := range []string{"token", "role", "advertise-addr", "listen-addr", "data-path-addr"} {
+	for _, other := range []string{"token", "role", "availability", "advertise-addr", "listen-addr", "data-path-addr"} {
 		cmd.MarkFlagsMutuallyExclusive("rejoin", other)
 	}
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions([]string{"manager", "worker"}, cobra.ShellCompDirectiveNoFileComp))

@@ -41,9 +41,9 @@ as a manager.`,
 func unlockKeyCmd(c *cli.Env) *cobra.Command {
 	var rotate, quiet bool
 	cmd := &cobra.Command{Use: "unlock-key", Short: "Show or rotate the unlock key", Args: cli.Exactly(0),
-		Long: `Unlock-key shows the key that managers need after a restart, if the cluster was created with
-'shoal init --autolock'. A manager that is down during a rotation needs the old key for its
-next start, and the new one afterwards.`,
+		Long: `Unlock-key shows the key that managers need after a restart, if the cluster has autolock.
+A manager that is down during a rotation needs the old key for its next start, and the new
+one afterwards.`,
 		Example: "  shoal unlock-key\n  shoal unlock-key --rotate",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			resp, err := c.Control().UnlockKey(cmd.Context(), connect.NewRequest(&shoalv1.UnlockKeyRequest{Rotate: rotate}))
@@ -51,13 +51,13 @@ next start, and the new one afterwards.`,
 				return err
 			}
 			if resp.Msg.Key == "" {
-				return errors.New("this cluster has no unlock key: autolock can only be enabled when the cluster is created, with 'shoal init --autolock'")
+				return errors.New("this cluster has no unlock key: enable autolock with 'shoal cluster update --autolock'")
 			}
 			if quiet {
 				fmt.Fprintln(c.Out, resp.Msg.Key)
 				return nil
 			}
-			fmt.Fprintf(c.Out, "After a restart of its agent, a manager needs this key ('shoal unlock'). Don't store it on\nthe managers' disks:\n\n    %s\n", resp.Msg.Key)
+			fmt.Fprintln(c.Out, unlockKeyText+resp.Msg.Key)
 			return nil
 		}}
 	cmd.Flags().BoolVar(&rotate, "rotate", false, "rotate the unlock key")

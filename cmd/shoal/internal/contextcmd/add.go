@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"strings"
 
@@ -28,7 +27,8 @@ func add(c *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add NAME INVITATION|ssh://HOST...", Short: "Add a context", Aliases: []string{"create"}, Args: cli.AtLeast(2),
 		Long: `Add saves how to reach a cluster. With an invitation of 'shoal user create' it makes a key,
-which never leaves this machine. INVITATION - reads it from standard input.
+which never leaves this machine. INVITATION - reads it from standard input. A credential
+works in its place.
 
 With ssh://[USER@]HOST[:PORT][/SOCKET], commands run your own ssh, and use the agent's socket
 there. The first context becomes the current one, unless this machine has an agent.`,
@@ -43,12 +43,7 @@ there. The first context becomes the current one, unless this machine has an age
 			} else if !errors.Is(err, os.ErrNotExist) {
 				return err
 			}
-			for _, addr := range addrs {
-				if _, _, err := net.SplitHostPort(addr); err != nil {
-					addr = net.JoinHostPort(strings.Trim(addr, "[]"), "2377")
-				}
-				saved.Addrs = append(saved.Addrs, addr)
-			}
+			saved.Addrs = contexts.ParseAddrs(addrs)
 			if !strings.Contains(args[1], "://") {
 				err = accept(cmd.Context(), c, saved, strings.Join(args[1:], ""))
 			} else if len(addrs) > 0 {
@@ -77,16 +72,42 @@ func accept(ctx context.Context, c *cli.Env, saved *contexts.Context, text strin
 			return fmt.Errorf("read the invitation: %w", err)
 		}
 	}
+	if contexts.IsCredential(text) {
+		return addCredential(ctx, c, saved, text)
+	}
 	invitation, err := peer.ParseInvitation(text)
 	if err != nil {
 		return err
 	}
-	u, err := saved.Accept(ctx, invitation)
+	u, err := saved.Accept(ctx, invitation, c.Err)
 	if err == nil {
-		fmt.Fprintf(c.Out, "Added context %s: user %s of cluster %s, with the role %s.\n", saved.Name, u.Name, saved.Cluster,
-			strings.Join(append([]string{u.Role}, u.Stacks...), " for "))
+		sayAdded(c, saved, u)
 	}
 	return err
+}
+
+func sayAdded(c *cli.Env, saved *contexts.Context, u *shoalv1.User) {
+	fmt.Fprintf(c.Out, "Added context %s: user %s of cluster %s, with the role %s.\n", saved.Name, u.GetName(), saved.Cluster,
+		strings.Join(append([]string{u.GetRole()}, u.GetStacks()...), " for "))
+}
+
+// addCredential saves a credential under the name of a context, once the cluster has accepted it.
+func addCredential(ctx context.Context, c *cli.Env, named *contexts.Context, text string) error {
+	saved, err := contexts.ParseCredential(text)
+	if err != nil {
+		return err
+	}
+	saved.Name, saved.Addrs = named.Name, append(named.Addrs, saved.Addrs...)
+	if err := saved.Save(); err != nil {
+		return err
+	}
+	login, err := saved.Client(c.Err).Control.ShowLogin(ctx, connect.NewRequest(&shoalv1.ShowLoginRequest{}))
+	if err != nil {
+		_ = contexts.Remove(saved.Name)
+		return err
+	}
+	sayAdded(c, saved, login.Msg.User)
+	return nil
 }
 
 func addSSH(ctx context.Context, c *cli.Env, saved *contexts.Context, urls []string) error {

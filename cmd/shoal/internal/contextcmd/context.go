@@ -94,7 +94,7 @@ func docker(c *cli.Env) *cobra.Command {
 Each shoal command in the context renews its certificate, and moves it to a manager that answers.`,
 		Example:           "  shoal context docker prod\n  docker --context prod service ls",
 		ValidArgsFunction: cli.ContextNames,
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			saved, err := contexts.Load(args[0])
 			if err != nil {
 				return err
@@ -106,8 +106,7 @@ Each shoal command in the context renews its certificate, and moves it to a mana
 			if err := saved.CheckDocker(); err != nil {
 				return err
 			}
-			saved.Docker = true
-			if err := saved.Save(); err != nil {
+			if err := saved.ForDocker(cmd.Context(), c.Err); err != nil {
 				return err
 			}
 			fmt.Fprintln(c.Out, saved.Name)

@@ -32,8 +32,9 @@ const (
 
 // link sends the requests of one command, and keeps their context up to date.
 type link struct {
-	http *http.Client
-	warn io.Writer
+	http  *http.Client
+	warn  io.Writer
+	route route
 
 	mu      sync.Mutex
 	c       Context // its lists are replaced, never changed
@@ -43,12 +44,12 @@ type link struct {
 
 // Client returns a client of the context's cluster. It writes to warn if it can't save what it has learned.
 func (c *Context) Client(warn io.Writer) *client.Client {
-	l := &link{c: *c, warn: warn}
+	l := &link{c: *c, warn: warn, route: route{warn: warn}}
 	l.http = peer.RemoteClient(func(ctx context.Context) (net.Conn, error) {
 		l.mu.Lock()
 		now := l.c
 		l.mu.Unlock()
-		conn, addr, err := now.dial(ctx)
+		conn, addr, err := now.dial(l.route.with(ctx))
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.reached = addr
@@ -67,7 +68,7 @@ func (l *link) Do(r *http.Request) (*http.Response, error) {
 	managers := strings.Split(resp.Header.Get(access.ManagersHeader), ",")
 	l.mu.Lock()
 	now, reached := l.c, l.reached
-	renews := now.due(resp.Header.Get(access.RootsHeader)) && time.Since(l.tried) > renewPause
+	renews := now.Name != CredentialName && now.due(resp.Header.Get(access.RootsHeader)) && time.Since(l.tried) > renewPause
 	if renews {
 		l.tried = time.Now()
 	}
@@ -104,7 +105,7 @@ func (l *link) renew(ctx context.Context, c Context) {
 	ctx, cancel := context.WithTimeout(ctx, renewWait)
 	defer cancel()
 	managers := shoalv1connect.NewControlClient(l.http, "http://shoal")
-	if resp, err := managers.RenewLogin(ctx, connect.NewRequest(&shoalv1.RenewLoginRequest{Csr: csr})); err == nil {
+	if resp, err := managers.RenewLogin(ctx, connect.NewRequest(&shoalv1.RenewLoginRequest{Csr: csr, OuterAddrs: c.outerAddrs()})); err == nil {
 		l.update(func(c *Context) { c.take(resp.Msg) })
 	}
 }
@@ -132,7 +133,8 @@ func (c *Context) take(login *shoalv1.Login) {
 }
 
 // Accept makes a key, has the cluster take it with an invitation, and saves the context.
-func (c *Context) Accept(ctx context.Context, i peer.Invitation) (_ *shoalv1.User, err error) {
+func (c *Context) Accept(ctx context.Context, i peer.Invitation, warn io.Writer) (_ *shoalv1.User, err error) {
+	ctx = (&route{warn: warn}).with(ctx)
 	key, err := peer.NewKey()
 	if err != nil {
 		return nil, err

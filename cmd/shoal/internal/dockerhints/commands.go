@@ -29,7 +29,7 @@ var Commands = []Hint{
 	{"swarm ca", "use 'shoal ca show' and 'shoal ca rotate'"},
 	{"swarm unlock", "use 'shoal unlock'"},
 	{"swarm unlock-key", "use 'shoal unlock-key', with --rotate for another"},
-	{"swarm update", "use 'docker swarm update'" + atSocket},
+	{"swarm update", "use 'shoal cluster update'"},
 
 	{"compose", "use 'shoal stack deploy' with the same file"},
 

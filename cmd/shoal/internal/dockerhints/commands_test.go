@@ -21,8 +21,7 @@ func TestHintsAgreeWithTheSocket(t *testing.T) {
 		"push": "POST /images/{name...}", "tag": "POST /images/{name...}", "history": "GET /images/{name...}",
 		"system df": "GET /system/df", "system prune": "POST /volumes/prune",
 		"build": "POST /build", "search": "GET /images/search", "plugin": "/plugins/{rest...}",
-		"swarm update": "POST /swarm/update",
-		"checkpoint":   "POST /containers/{ref}/checkpoints",
+		"checkpoint": "POST /containers/{ref}/checkpoints",
 	} {
 		handler := regexp.MustCompile(`"` + regexp.QuoteMeta(route) + `": +(\w+)`).FindSubmatch(routes)
 		served := handler != nil && string(handler[1]) != "lacking"

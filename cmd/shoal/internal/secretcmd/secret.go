@@ -18,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/complete"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
+	"github.com/shoalnet/shoal/internal/certpem"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -114,6 +115,11 @@ func readBlob(c *cli.Env, b *shoalv1.Blob, file string) (err error) {
 	if b.Data, err = io.ReadAll(io.LimitReader(in, int64(spec.BlobKind(b.Kind).MaxBlob())+1)); err != nil {
 		return fmt.Errorf("%s %s: %w", b.Kind, b.Name, err)
 	}
+	if b.Kind == string(spec.KindSecret) {
+		if w := certpem.ChainWarning(b.Data); w != "" {
+			fmt.Fprintf(c.Err, "warning: secret %s: %s\n", b.Name, w)
+		}
+	}
 	return api.ToBlob(b).Validate()
 }
 
@@ -174,7 +180,10 @@ func replaceBlob(ctx context.Context, c *cli.Env, b *shoalv1.Blob, file string, 
 		return err
 	}
 	fmt.Fprintln(c.Out, b.Name)
-	users, err := c.API().UseVersion(ctx, b)
+	users, others, err := c.API().UseVersionInOwn(ctx, b)
+	for _, s := range others {
+		fmt.Fprintf(c.Err, "warning: service %s keeps the old version, until its owner updates it\n", s.GetSpec().GetName())
+	}
 	if !detach && b.Kind == string(spec.KindSecret) {
 		converge.SecretRoutes(ctx, c, b.Name)
 	}

@@ -53,6 +53,9 @@ replica, such as web.1. With -d the command runs in the background until it or t
 			err = exec(cmd.Context(), c, t.Node, start)
 			var lost *lostError
 			if errors.As(err, &lost) {
+				if why := c.LoggedOut(cmd.Context()); why != nil {
+					return fmt.Errorf("the command was killed: %w", why)
+				}
 				if start.Detach {
 					return fmt.Errorf("%w: it is unknown whether the command was started", lost)
 				}

@@ -47,34 +47,36 @@ func names(c *cli.Env) cobra.CompletionFunc {
 
 // userJSON is the JSON form of a user.
 type userJSON struct {
-	ID            string    `json:"id"`
-	Name          string    `json:"name"`
-	Role          string    `json:"role"`
-	Stacks        []string  `json:"stacks"`
-	Grants        []string  `json:"grants"`
-	Keys          []keyJSON `json:"keys"`
-	InvitationEnd time.Time `json:"invitation_expires,omitzero"`
-	Created       time.Time `json:"created"`
+	ID            string               `json:"id"`
+	Name          string               `json:"name"`
+	Role          string               `json:"role"`
+	Stacks        []string             `json:"stacks"`
+	Grants        []string             `json:"grants"`
+	Quota         map[string]quotaJSON `json:"quota"`
+	Keys          []keyJSON            `json:"keys"`
+	InvitationEnd time.Time            `json:"invitation_expires,omitzero"`
+	Created       time.Time            `json:"created"`
 }
 
 type keyJSON struct {
-	ID      string    `json:"id"`
-	Device  string    `json:"device"`
-	Created time.Time `json:"created"`
-	End     time.Time `json:"expires"`
+	ID         string    `json:"id"`
+	Device     string    `json:"device"`
+	Created    time.Time `json:"created"`
+	End        time.Time `json:"expires"`
+	Credential bool      `json:"credential,omitempty"`
 }
 
 func toJSON(u *shoalv1.User) userJSON {
 	out := userJSON{
 		ID: u.Id, Name: u.Name, Role: u.Role, Stacks: append([]string{}, u.Stacks...),
-		Grants: append([]string{}, u.Grants...), Keys: []keyJSON{}, Created: view.Instant(u.CreatedMs),
+		Grants: append([]string{}, u.Grants...), Quota: quotaOf(u), Keys: []keyJSON{}, Created: view.Instant(u.CreatedMs),
 	}
 	if u.InvitationEndMs != 0 {
 		out.InvitationEnd = view.Instant(u.InvitationEndMs)
 	}
 	for _, k := range u.Keys {
 		id := k.Id[:min(len(k.Id), spec.IDLen)]
-		out.Keys = append(out.Keys, keyJSON{id, k.Device, view.Instant(k.CreatedMs), view.Instant(k.EndMs)})
+		out.Keys = append(out.Keys, keyJSON{id, k.Device, view.Instant(k.CreatedMs), view.Instant(k.EndMs), k.Credential})
 	}
 	return out
 }
@@ -111,6 +113,7 @@ func list(c *cli.Env) *cobra.Command {
 			{Head: "STACKS", Text: func(u user) string { return joined(u.Stacks) }},
 			{Head: "DEVICES", Text: devices},
 			{Head: "GRANTS", Text: func(u user) string { return joined(u.Grants) }},
+			{Head: "QUOTA", Text: quotaText, Wide: true},
 		},
 	}
 	cmd := &cobra.Command{

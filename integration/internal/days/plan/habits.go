@@ -33,7 +33,19 @@ func editStack(g *generator) {
 		}
 		s.Services[name] = v
 	}
-	g.deploy(s)
+	g.underQuota(s.Team, func() { g.deploy(s) })
+}
+
+// underQuota sometimes gives a team a quota of replicas while it takes a step. It goes by the number of the release,
+// and draws nothing.
+func (g *generator) underQuota(team string, step func()) {
+	if g.release%3 != 0 {
+		step()
+		return
+	}
+	g.step("shoal user update --quota=replicas=%d %s", 2+g.release%4, team)
+	step()
+	g.step("shoal user update --quota-rm=replicas %s", team)
 }
 
 // takeDown removes a stack or a service for a while.
@@ -45,7 +57,9 @@ func takeDown(g *generator) {
 
 func scale(g *generator) {
 	name, s := g.service()
-	g.serviceCommand("scale", "", fmt.Sprintf("%s=%d", name, pick(g, 0, s.Replicas-1, s.Replicas+1, s.Replicas+1)))
+	g.underQuota(Owner(name), func() {
+		g.serviceCommand("scale", "", fmt.Sprintf("%s=%d", name, pick(g, 0, s.Replicas-1, s.Replicas+1, s.Replicas+1)))
+	})
 	g.later(func() { g.serviceCommand("scale", "", fmt.Sprintf("%s=%d", name, s.Replicas)) })
 }
 

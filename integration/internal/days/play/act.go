@@ -97,6 +97,9 @@ func (t *turn) remember() {
 		if t.result.Code == 0 {
 			t.grants[t.args[0]+" "+t.Flag("grant-add")] = true
 			delete(t.grants, t.args[0]+" "+t.Flag("grant-rm"))
+			if limit := t.Flag("quota=replicas"); limit != "" || t.Has("--quota-rm=replicas") {
+				t.quotas[t.args[0]], _ = strconv.Atoi(limit)
+			}
 		}
 	}
 	if name != "" && !t.trespasses() {

@@ -44,6 +44,7 @@ type Player struct {
 	tags      map[string]string // the build that each image's name was last given to
 	builds    map[string]string // the build that each digest stands for
 	grants    map[string]bool   // "USER volume=NAME"
+	quotas    map[string]int    // the replicas that each team may have; 0: any number
 	unplugged map[string]bool   // the volumes whose disk was away
 	split     map[string]bool   // the volumes whose name several writers have shared
 	forsaken  map[string]bool   // the volumes whose writer went on without its data; nothing is promised of them
@@ -60,6 +61,7 @@ func New(ctx context.Context, start Start) (*Player, error) {
 		Expected: func(Violation) bool { return false }, Logf: func(string, ...any) {}, world: w,
 		done: map[string]bool{}, tags: map[string]string{}, builds: map[string]string{}, grants: map[string]bool{},
 		unplugged: map[string]bool{}, split: map[string]bool{}, forsaken: map[string]bool{}, reported: map[string]bool{},
+		quotas: map[string]int{},
 	}
 	if err = os.Mkdir(p.witnessDir(), 0o755); err == nil {
 		p.witness, err = listen(filepath.Join(w.Dir, app.WitnessSocket))

@@ -21,7 +21,7 @@ func (t *turn) trespasses() bool {
 	}
 	line := strings.Join(t.Words, " ")
 	for grant := range t.grants {
-		if volume, ok := strings.CutPrefix(grant, t.User+" volume="); ok {
+		if volume, ok := strings.CutPrefix(grant, t.User+" volume="); ok && !strings.HasPrefix(t.action, "volume ") {
 			line = strings.ReplaceAll(line, volume, "")
 		}
 	}
@@ -41,6 +41,9 @@ func (t *turn) checkTeams() {
 			t.report("6/service-changed", name, nil, "by %s", t.User)
 		}
 	}
+	if has, limit := t.now.replicasOf(t.User), t.quotas[t.User]; limit > 0 && has > max(limit, t.before.replicasOf(t.User)) {
+		t.report("6/over-quota", t.User, nil, "%d replicas, and the quota is %d", has, limit)
+	}
 	// A drain goes on when a step clears its way.
 	foreign := func(name, node string) bool { return plan.Owner(name) != t.User && t.before.usable(node) }
 	granted := func(volume string) facts { return facts{"granted": t.grants[t.User+" volume="+volume]} }
@@ -54,6 +57,16 @@ func (t *turn) checkTeams() {
 			t.report("6/replica-stopped", m.service, granted(m.volume), "%s has stopped %s", t.User, m.program)
 		}
 	}
+}
+
+// replicasOf returns the replicas that a team's services ask for.
+func (s *state) replicasOf(team string) (sum int) {
+	for name, v := range s.services {
+		if plan.Owner(name) == team {
+			sum += v.replicas()
+		}
+	}
+	return sum
 }
 
 // checkSecrets searches the step's output for other teams' passwords. After a failed health check or a change of a

@@ -1,0 +1,57 @@
+package solo
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Bring has the managers of a cluster take over the containers and networks of a node that has just joined them. It
+// returns the containers as that cluster has them.
+func Bring(
+	ctx context.Context, own shoalv1connect.ControlClient, managers []shoalv1connect.ControlClient, node string,
+) ([]spec.Task, error) {
+	tasks, nets, err := holdings(ctx, own)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(tasks, func(a, b *shoalv1.Task) int { // one that shares a network comes after its owner
+		return cmp.Compare(a.GetCreatedMs(), b.GetCreatedMs())
+	})
+	err = errors.New("no manager is known")
+	for _, m := range managers { // one of them leads
+		var resp *connect.Response[shoalv1.AdoptResponse]
+		if resp, err = m.Adopt(ctx, connect.NewRequest(&shoalv1.AdoptRequest{Node: node, Networks: nets, Tasks: tasks})); err == nil {
+			return toTasks(resp.Msg.Tasks)
+		}
+		if connect.CodeOf(err) != connect.CodeUnavailable {
+			break
+		}
+	}
+	if wire, ok := errors.AsType[*connect.Error](err); ok {
+		err = errors.New(wire.Message())
+	}
+	return nil, fmt.Errorf("the cluster can't take over this node's own containers and networks: %w; rename or remove them "+
+		"with the docker command, or remove all of them with 'shoal leave --force'", err)
+}
+
+func toTasks(wire []*shoalv1.Task) (out []spec.Task, _ error) {
+	for _, w := range wire {
+		t, err := api.ToTask(w)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, t)
+	}
+	slices.SortFunc(out, func(a, b spec.Task) int { return cmp.Compare(a.ID, b.ID) })
+	return out, nil
+}

@@ -1,0 +1,92 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+)
+
+// unlockKeyText precedes an unlock key.
+const unlockKeyText = "After a restart of its agent, a manager needs this key ('shoal unlock'). Don't store it on\n" +
+	"the managers' disks:\n\n    "
+
+func clusterCmd(c *cli.Env) *cobra.Command {
+	cmd := cli.Group("cluster", "Change the cluster's settings", nil, updateCmd(c))
+	cmd.Example = "  shoal cluster update --autolock"
+	return cmd
+}
+
+func updateCmd(c *cli.Env) *cobra.Command {
+	var autolock bool
+	var history int64
+	var interval uint64
+	cmd := &cobra.Command{
+		Use: "update", Short: "Change the cluster's settings", Args: cli.Exactly(0),
+		Long: `Update changes the settings that its flags name. For a change of autolock the managers
+rewrite their state one after the other. Tasks continue, and commands wait for a moment.`,
+		Example: "  shoal cluster update --autolock\n  shoal cluster update --autolock=false\n" +
+			"  shoal cluster update --task-history-limit 2",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, changed := cmd.Context(), cmd.Flags().Changed
+			switch {
+			case !changed("autolock") && !changed("task-history-limit") && !changed("snapshot-interval"):
+				return cli.UsageError(cmd, cli.ErrNoChange)
+			case changed("snapshot-interval") && interval == 0:
+				return cli.UsageError(cmd, errors.New("--snapshot-interval 0: use 1 or more"))
+			case changed("task-history-limit") || changed("snapshot-interval"):
+				now, err := c.Control().ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
+				if err != nil {
+					return err
+				}
+				req := &shoalv1.UpdateClusterRequest{Settings: now.Msg.Settings, Version: now.Msg.Settings.Version}
+				if changed("task-history-limit") {
+					req.Settings.TaskHistory = &history
+				}
+				if changed("snapshot-interval") {
+					req.Settings.SnapshotEntries = interval
+				}
+				if _, err := c.Control().UpdateCluster(ctx, connect.NewRequest(req)); err != nil {
+					return err
+				}
+			}
+			if changed("autolock") {
+				return setAutolock(ctx, c, autolock)
+			}
+			return nil
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVar(&autolock, "autolock", false, "encrypt the managers' state on disk; after a restart they need 'shoal unlock'")
+	f.Int64Var(&history, "task-history-limit", 5, "ended tasks that are kept of each replica; negative: all")
+	f.Uint64Var(&interval, "snapshot-interval", 8192, "entries of the managers' log between two snapshots")
+	return cmd
+}
+
+func setAutolock(ctx context.Context, c *cli.Env, on bool) error {
+	resp, err := c.Control().SetAutolock(ctx, connect.NewRequest(&shoalv1.SetAutolockRequest{On: on}))
+	if err != nil {
+		return err
+	}
+	if key := resp.Msg.Key; key != "" { // before the wait, which may fail
+		fmt.Fprintln(c.Out, unlockKeyText+key)
+	}
+	down, err := c.API().AwaitAutolock(ctx)
+	if err != nil {
+		return cli.PendingError{Err: err}
+	}
+	if len(down) > 0 {
+		until := "its state stays unencrypted until it returns"
+		if !on {
+			until = "it needs the last unlock key once more"
+		}
+		fmt.Fprintf(c.Err, "warning: a manager is down (%s): %s\n", strings.Join(down, ", "), until)
+	}
+	return nil
+}
