@@ -115,7 +115,7 @@ func (s *service) try(st *state.State, ch *shoalv1.Change, private []state.Priva
 	if err != nil {
 		return false, err
 	}
-	cmd.Private = private
+	cmd = cmd.Hiding(private)
 	level, err := s.m.allowed(cmd)
 	if err != nil {
 		return false, err

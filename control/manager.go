@@ -519,7 +519,7 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	call, note := callOf(ctx), c.Request
 	c.Request = call.Request(note)
 	if a := actOf(ctx); a != nil {
-		c.Private = a.private
+		c = c.Hiding(a.private)
 	}
 	level, err := m.allowed(c)
 	if err != nil {

@@ -28,8 +28,8 @@ type Command struct {
 	Audit *AuditRecord `json:"audit,omitempty" level:"12"`
 	// Request is no kind of command either. It makes the command take effect once.
 	Request *Request `json:"request,omitempty" level:"14"`
-	// Private goes with a command that creates or changes a service.
-	Private []Private `json:"private,omitempty" level:"16"`
+	// Private goes with a command that creates or changes a service. It is a pointer, so that commands can be compared.
+	Private *[]Private `json:"private,omitempty" level:"16"`
 
 	InitCluster   *InitCluster   `json:"init_cluster,omitempty"`
 	CreateNetwork *CreateNetwork `json:"create_network,omitempty"`
@@ -356,7 +356,7 @@ func Decode(b []byte) (Command, error) {
 // Kind names the kind of command that is set, like "CreateNetwork"; "" when
 // none or more than one is.
 func (c Command) Kind() string {
-	c.Audit, c.Request = nil, nil
+	c.Audit, c.Request, c.Private = nil, nil, nil
 	v, kind := reflect.ValueOf(c), ""
 	for i := range v.NumField() {
 		if f := v.Field(i); f.Kind() == reflect.Pointer && !f.IsNil() {

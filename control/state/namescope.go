@@ -16,6 +16,14 @@ type Private struct {
 	Name    spec.PrivateName `json:"name,omitzero" level:"16"`
 }
 
+// Hiding returns the command with names that it makes private.
+func (c Command) Hiding(names []Private) Command {
+	if len(names) > 0 {
+		c.Private = &names
+	}
+	return c
+}
+
 // nameScopes keeps the spec.NameScope of services.
 type nameScopes struct{ s *State }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/netip"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/shoalnet/shoal/internal/testkit/filled"
@@ -17,11 +18,11 @@ func TestCommandRoundTrip(t *testing.T) {
 	v := reflect.ValueOf(all)
 	kinds := 0
 	for i := range v.NumField() {
-		if v.Field(i).Kind() != reflect.Pointer || v.Type().Field(i).Name == "Audit" || v.Type().Field(i).Name == "Request" {
+		if v.Field(i).Kind() != reflect.Pointer || slices.Contains([]string{"Audit", "Request", "Private"}, v.Type().Field(i).Name) {
 			continue
 		}
 		kinds++
-		c := Command{Rules: Level, Audit: all.Audit, Request: all.Request}
+		c := Command{Rules: Level, Audit: all.Audit, Request: all.Request, Private: all.Private}
 		reflect.ValueOf(&c).Elem().Field(i).Set(v.Field(i))
 		if c.RaiseLevel != nil {
 			c.RaiseLevel.Level = Level

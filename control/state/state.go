@@ -505,8 +505,8 @@ func (s *State) Apply(index uint64, c Command) Result {
 	}
 	s.stir(c)
 	r := s.dispatch(c)
-	if r.Err == nil && r.Service != nil {
-		nameScopes{s}.hide(c.Private, r.Service)
+	if r.Err == nil && r.Service != nil && c.Private != nil {
+		nameScopes{s}.hide(*c.Private, r.Service)
 	}
 	if c.Request != nil {
 		r.Note = c.Request.Note
