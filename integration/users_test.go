@@ -149,7 +149,7 @@ func testUsers(t *testing.T, s site) {
 		"shop-team 172.30.0.254 service remove blog_web refused", "shop-team 172.30.0.254 exec shop_web.1.",
 		"shop-team 172.30.0.254 cp shop_web.1.", "shop-team 172.30.0.254 port-forward shop_web.1.",
 		"vera 172.30.0.254 login renew - ok",
-		"docker request GET /secrets refused", "ada 172.30.0.254 user remove shop-team ok", "node1 image load - ok",
+		"docker request GET /secrets refused", "ada 172.30.0.254 user remove shop-team ok", "node1 image load box:1 ok",
 	} {
 		if !strings.Contains(audit, want) {
 			t.Errorf("the audit log lacks %q", want)
