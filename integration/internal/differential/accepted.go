@@ -74,6 +74,10 @@ var Accepted = []Known{
 		pattern: match(`\.status\|500\|40[0349]$`),
 	},
 	{
+		What: "a running container that is taken off a network has one event `disconnect`",
+		Why:  "Docker repeats it",
+	},
+	{
 		What:    "a volume has one event `create`, and a pruned volume has the event `destroy`",
 		Why:     "Docker 20.10 repeats the first whenever a volume is named, and lacks the second",
 		pattern: match(`^events\.volume\.[^|]*\.(create\|.+\|.+|destroy\|)`),

@@ -129,7 +129,7 @@ func (r *run) value(key, s string) string {
 func (r *run) events() {
 	stamp := func(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond()) }
 	a := r.send(requestOf("GET /events?since="+stamp(r.began)+"&until="+stamp(time.Now()), filter("scope", "local")))
-	last := map[string]string{} // each container's action
+	last := map[string]string{} // each container's action, and each of its networks'
 	for line := range bytes.Lines(a.bytes) {
 		e := decode(line)
 		attrs, _ := at(e, "Actor", "Attributes").(map[string]any)
@@ -151,6 +151,11 @@ func (r *run) events() {
 		}
 		if signalled := last[id] == "kill"; kind == "container" {
 			if last[id] = action; signalled && action == "unpause" { // see Accepted
+				continue
+			}
+		}
+		if repeated := last[id] == "disconnect"; kind == "network" {
+			if last[id] = action; repeated && action == "disconnect" { // see Accepted
 				continue
 			}
 		}
