@@ -82,7 +82,10 @@ func localName(name string) string {
 func login(st *state.State, a access.Actor) (spec.User, error) {
 	u, ok := st.UserOfKey(a.Key)
 	key, _ := u.Key(a.Key)
-	switch {
+	switch _, begun := st.Cluster(); {
+	case !begun: // a manager that has restarted applies its log only when a leader has confirmed that
+		return spec.User{}, connect.NewError(connect.CodeUnavailable, errors.New(
+			"this manager has started, and waits for the leader: try again"))
 	case !ok || a.User != "" && u.ID != a.User:
 		return spec.User{}, connect.NewError(connect.CodeUnauthenticated, errors.New(
 			"the cluster doesn't know this key: its user, or the key, was removed: ask an admin for an invitation"))

@@ -1,0 +1,16 @@
+package control
+
+import (
+	"testing"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/access"
+)
+
+func TestManagerWithoutItsStateCallsNoKeyRemoved(t *testing.T) {
+	if _, err := login(state.New(), access.Actor{Key: "key"}); connect.CodeOf(err) != connect.CodeUnavailable {
+		t.Errorf("got %v", err)
+	}
+}
