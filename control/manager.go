@@ -213,11 +213,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		m.store.Close()
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
-	var snaps raft.SnapshotStore = m.store.snaps
-	if m.store.seal != nil {
-		snaps = &sealedSnaps{snaps, m.store.seal}
-	}
-	m.raft, err = raft.NewRaft(rc, m.fsm, cached, m.store, snaps, m.trans)
+	m.raft, err = raft.NewRaft(rc, m.fsm, cached, m.store, m.store.snapshots(), m.trans)
 	if err != nil {
 		m.trans.Close()
 		m.store.Close()

@@ -79,10 +79,7 @@ func readStore(cfg ManagerConfig) (*state.State, uint64, error) {
 		return nil, 0, err
 	}
 	defer s.Close()
-	var snaps raft.SnapshotStore = s.snaps
-	if s.seal != nil {
-		snaps = &sealedSnaps{snaps, s.seal}
-	}
+	snaps := s.snapshots()
 	metas, err := snaps.List()
 	if err != nil {
 		return nil, 0, fmt.Errorf("managers' log: %w", err)

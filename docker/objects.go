@@ -225,9 +225,11 @@ func containerStatus(t *shoalv1.Task) *swarm.ContainerStatus {
 
 // waitsItsTurn reports whether a task only waits for another to end, or for the delay of a restart.
 func waitsItsTurn(t *shoalv1.Task) bool {
+	if t.GetStatus().GetState() != spec.TaskPending.String() || t.GetDesired() != spec.DesiredRunning {
+		return false
+	}
 	why := causeof.Task(t)
-	return t.GetStatus().GetState() == spec.TaskPending.String() && t.GetDesired() == spec.DesiredRunning &&
-		(why.Code == cause.WaitsForOld || why.Code == cause.WaitsForTurn || why.Arg(cause.Restart) != "")
+	return why.Code == cause.WaitsForOld || why.Code == cause.WaitsForTurn || why.Arg(cause.Restart) != ""
 }
 
 // Node is a node as Docker's API has it.

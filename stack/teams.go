@@ -39,7 +39,11 @@ func (p *Plan) shrinkFirst(ctx context.Context, now cluster) bool {
 	}
 	other := *p
 	other.order = slices.SortedStableFunc(slices.Values(p.order), func(a, b *servicePlan) int { return cmp.Compare(growth(a), growth(b)) })
-	return p.take(ctx, other, now) || len(p.pruned) > 0 && other.pruneFirst(ctx, now) && p.take(ctx, other, now)
+	if p.take(ctx, other, now) {
+		return true
+	}
+	other.first = slices.Sorted(maps.Keys(p.pruned))
+	return len(p.pruned) > 0 && p.take(ctx, other, now)
 }
 
 // pruneFirst changes the plan to remove the pruned services first, if only that makes the managers

@@ -71,6 +71,11 @@ func (n nameScopes) begin() {
 	}
 }
 
+// PublicNames returns the short names of a service that everybody on a network resolves.
+func PublicNames(v *spec.Service, network string) []string {
+	return slices.DeleteFunc(v.Spec.ShortNames(network), func(name string) bool { return v.Names.IsPrivate(network, name) })
+}
+
 // nameHolder is a service or a single task that has a name on a network.
 type nameHolder struct{ who, stack string }
 
@@ -88,7 +93,7 @@ func ForeignNames(services iter.Seq[*spec.Service], tasks iter.Seq[*spec.Task]) 
 	}
 	for v := range services {
 		for _, a := range v.Spec.Networks {
-			public := slices.DeleteFunc(v.Spec.ShortNames(a.Network), func(x string) bool { return v.Names.IsPrivate(a.Network, x) })
+			public := PublicNames(v, a.Network)
 			add(nameHolder{"service " + v.Spec.Name, spec.StackOf(v.Spec.Labels)}, a.Network, append(public, v.Spec.Name)...)
 		}
 	}

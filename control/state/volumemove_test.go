@@ -1,13 +1,13 @@
 package state
 
 import (
-	"github.com/shoalnet/shoal/internal/cause"
 	"slices"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 

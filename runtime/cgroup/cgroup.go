@@ -5,7 +5,6 @@
 package cgroup
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"os"
@@ -399,14 +398,15 @@ func Read(path string) (runtime.Usage, error) {
 		if _, err := os.Stat(d); err != nil {
 			return u, err
 		}
-		u.CPU = time.Duration(keyed(d, "cpu.stat", "usage_usec")) * time.Microsecond
-		u.User = time.Duration(keyed(d, "cpu.stat", "user_usec")) * time.Microsecond
-		u.Kernel = time.Duration(keyed(d, "cpu.stat", "system_usec")) * time.Microsecond
+		cpu := Keyed(read(d, "cpu.stat"))
+		u.CPU = time.Duration(cpu["usage_usec"]) * time.Microsecond
+		u.User = time.Duration(cpu["user_usec"]) * time.Microsecond
+		u.Kernel = time.Duration(cpu["system_usec"]) * time.Microsecond
 		u.MemoryStat = read(d, "memory.stat")
-		u.Memory = sub(number(d, "memory.current"), keyed(d, "memory.stat", "inactive_file"))
+		u.Memory = sub(number(d, "memory.current"), Keyed(u.MemoryStat)["inactive_file"])
 		u.MemoryLimit = number(d, "memory.max")
 		u.Pids, u.PidsLimit = number(d, "pids.current"), number(d, "pids.max")
-		u.OOMKills = keyed(d, "memory.events", "oom_kill")
+		u.OOMKills = Keyed(read(d, "memory.events"))["oom_kill"]
 		for line := range strings.Lines(read(d, "io.stat")) {
 			for _, f := range strings.Fields(line) {
 				k, v, _ := strings.Cut(f, "=")
@@ -430,14 +430,15 @@ func Read(path string) (runtime.Usage, error) {
 		const tick = time.Second / 100 // USER_HZ
 		cpu := filepath.Join(mountpoint, "cpuacct", path)
 		u.CPU = time.Duration(number(cpu, "cpuacct.usage"))
-		u.User, u.Kernel = time.Duration(keyed(cpu, "cpuacct.stat", "user"))*tick, time.Duration(keyed(cpu, "cpuacct.stat", "system"))*tick
+		ticks := Keyed(read(cpu, "cpuacct.stat"))
+		u.User, u.Kernel = time.Duration(ticks["user"])*tick, time.Duration(ticks["system"])*tick
 		u.MemoryStat = read(mem, "memory.stat")
-		u.Memory = sub(number(mem, "memory.usage_in_bytes"), keyed(mem, "memory.stat", "total_inactive_file"))
+		u.Memory = sub(number(mem, "memory.usage_in_bytes"), Keyed(u.MemoryStat)["total_inactive_file"])
 		if u.MemoryLimit = number(mem, "memory.limit_in_bytes"); u.MemoryLimit >= 1<<60 { // PAGE_COUNTER_MAX: none
 			u.MemoryLimit = 0
 		}
 		u.Pids, u.PidsLimit = number(pids, "pids.current"), number(pids, "pids.max")
-		u.OOMKills = keyed(mem, "memory.oom_control", "oom_kill")
+		u.OOMKills = Keyed(read(mem, "memory.oom_control"))["oom_kill"]
 		for line := range strings.Lines(read(filepath.Join(mountpoint, "blkio", path), "blkio.throttle.io_service_bytes")) {
 			f := strings.Fields(line)
 			if len(f) != 3 {
@@ -470,16 +471,16 @@ func number(dir, file string) uint64 {
 	return n
 }
 
-// keyed reads one value of a file of lines KEY VALUE.
-func keyed(dir, file, key string) uint64 {
-	sc := bufio.NewScanner(strings.NewReader(read(dir, file)))
-	for sc.Scan() {
-		if k, v, ok := strings.Cut(sc.Text(), " "); ok && k == key {
-			n, _ := strconv.ParseUint(strings.TrimSpace(v), 10, 64)
-			return n
+// Keyed parses a group's file whose lines are KEY NUMBER.
+func Keyed(text string) map[string]uint64 {
+	out := map[string]uint64{}
+	for line := range strings.Lines(text) {
+		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if n, err := strconv.ParseUint(value, 10, 64); err == nil {
+			out[key] = n
 		}
 	}
-	return 0
+	return out
 }
 
 // Group is a group for processes to be born in.

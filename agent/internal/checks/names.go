@@ -27,10 +27,11 @@ func nameFindings(o *doctor.Cluster) []doctor.Finding {
 		return []doctor.Finding{doctor.Warn("can't read the managers' lists: "+err.Error(), "upgrade Shoal on this node")}
 	}
 	var out []doctor.Finding
-	for _, c := range state.Clashes(a.Nodes, a.Networks, a.AllServices().Copies(), a.Tasks) {
+	services := a.AllServices().Copies()
+	for _, c := range state.Clashes(a.Nodes, a.Networks, services, a.Tasks) {
 		out = append(out, doctor.Warn(c, "create it again with another name"))
 	}
-	out = append(out, keptNames(a.AllServices().Copies(), a.Tasks)...)
+	out = append(out, keptNames(services, a.Tasks)...)
 	if out == nil {
 		out = []doctor.Finding{doctor.OK("all names are unique")}
 	}

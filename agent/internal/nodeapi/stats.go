@@ -13,6 +13,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/runtime/cgroup"
 )
 
 // Stats counts what the node's tasks have sent and received, or what its rules dropped.
@@ -46,7 +47,7 @@ func (a *Server) Stats(ctx context.Context, req *connect.Request[shoalv1.StatsRe
 			cpu := uint64(u.CPU)
 			s.CpuNs, s.Memory, s.MemoryLimit, s.Pids, s.PidsLimit, s.ReadBytes, s.WriteBytes = &cpu, &u.Memory, u.MemoryLimit, &u.Pids, u.PidsLimit, u.ReadBytes, u.WriteBytes
 			if s.UserNs, s.KernelNs = uint64(u.User), uint64(u.Kernel); len(req.Msg.Tasks) == 1 { // it would swell a list
-				s.MemoryStat = usage.Keyed(u.MemoryStat)
+				s.MemoryStat = cgroup.Keyed(u.MemoryStat)
 			}
 		}
 		s.NodeMemory, s.NodeCpus = usage.NodeMemory(), uint32(goruntime.NumCPU())

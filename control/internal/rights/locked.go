@@ -13,14 +13,10 @@ import (
 
 // versions returns the specs that a service runs, or may return to.
 func versions(v *spec.Service) []*spec.ServiceSpec {
-	out := []*spec.ServiceSpec{&v.Spec}
-	if v.Previous != nil {
-		out = append(out, v.Previous)
+	if v.Previous == nil {
+		return running(v)
 	}
-	if v.Canary.Active() && v.Canary.Spec != nil {
-		out = append(out, v.Canary.Spec)
-	}
-	return out
+	return append(running(v), v.Previous)
 }
 
 // locked reports whether a service is locked.
@@ -30,7 +26,7 @@ func (s *Scope) locked(v *spec.Service) bool {
 	}
 	is, known := s.locks[v.ID]
 	if !known {
-		is = s.exceeds(&v.Spec) || v.Canary.Active() && s.exceeds(v.Canary.Spec)
+		is = slices.ContainsFunc(running(v), s.exceeds)
 		s.locks[v.ID] = is
 	}
 	return is

@@ -125,8 +125,7 @@ func (s *Scope) members() (out []member) {
 			m.stack = v.Names.Stack
 		}
 		for _, a := range v.Spec.Networks {
-			public := slices.DeleteFunc(v.Spec.ShortNames(a.Network), func(x string) bool { return v.Names.IsPrivate(a.Network, x) })
-			m.names[a.Network] = append([]string{strings.ToLower(v.Spec.Name)}, public...)
+			m.names[a.Network] = append([]string{strings.ToLower(v.Spec.Name)}, state.PublicNames(v, a.Network)...)
 		}
 		out = append(out, m)
 	}

@@ -68,7 +68,7 @@ func (s *Scope) CheckOnNode(request any) (err error) {
 	case *shoalv1.VolumeRemoveRequest:
 		return s.changeVolume(r.Name)
 	case *shoalv1.VolumeExportRequest: // it pauses the writers
-		return s.OwnVolume(r.Name)
+		return s.ownVolume(r.Name)
 	case *shoalv1.VolumeImportRequest:
 		return s.changeVolume(r.Name)
 	}

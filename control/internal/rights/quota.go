@@ -45,7 +45,7 @@ func (s *Scope) usageWith(next []*spec.ServiceSpec, addresses int64) Usage {
 
 // running returns the spec of a service, and that of its canary.
 func running(v *spec.Service) []*spec.ServiceSpec {
-	if v.Canary.Active() {
+	if v.Canary.Active() && v.Canary.Spec != nil {
 		return []*spec.ServiceSpec{&v.Spec, v.Canary.Spec}
 	}
 	return []*spec.ServiceSpec{&v.Spec}
@@ -167,7 +167,7 @@ func (s *Scope) withinQuota(request any) error {
 	case *shoalv1.CreateNetworkRequest:
 		subnets, _ := api.Prefixes("subnet", r.Subnets) // the call reports the error
 		cluster, _ := s.st.Cluster()
-		addresses = cmp.Or(sizeOf(subnets), 1<<(32-cmp.Or(cluster.SubnetSize, defaultSubnetSize)))
+		addresses = cmp.Or(sizeOf(subnets), 1<<(32-cluster.SubnetSize))
 	case *shoalv1.CreateServiceRequest:
 		sp, _ := api.ToServiceSpec(r.Spec) // the same
 		next = append(next, &sp)
@@ -183,9 +183,6 @@ func (s *Scope) withinQuota(request any) error {
 	}
 	return s.Excess(s.Usage(), s.usageWith(next, addresses))
 }
-
-// defaultSubnetSize is the prefix length of new subnets in a cluster that names none.
-const defaultSubnetSize = 24
 
 // updated returns the versions that a service runs after a request.
 func updated(v *spec.Service, r *shoalv1.UpdateServiceRequest) []*spec.ServiceSpec {

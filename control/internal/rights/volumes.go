@@ -88,9 +88,9 @@ func (s *Scope) useVolume(source, service string, writes bool) error {
 	return nil
 }
 
-// OwnVolume refuses a volume that isn't the user's, whatever the grants. It is for calls that remove, replace or
+// ownVolume refuses a volume that isn't the user's, whatever the grants. It is for calls that remove, replace or
 // disturb a volume.
-func (s *Scope) OwnVolume(name string) error {
+func (s *Scope) ownVolume(name string) error {
 	_, why := s.foreignVolume(name)
 	if why == "" && !s.user.Deploys(s.stackByName(name)) && slices.ContainsFunc(s.st.VolumeCopies(),
 		func(c state.VolumeCopy) bool { return c.Name == name && c.Stack == "" }) {
@@ -103,9 +103,9 @@ func (s *Scope) OwnVolume(name string) error {
 	return nil
 }
 
-// changeVolume is OwnVolume for calls that change the data that a service finds.
+// changeVolume is ownVolume for calls that change the data that a service finds.
 func (s *Scope) changeVolume(name string) error {
-	if err := s.OwnVolume(name); err != nil {
+	if err := s.ownVolume(name); err != nil {
 		return err
 	}
 	if locked := s.lockedMounter(name); locked != "" {

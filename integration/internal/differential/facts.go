@@ -127,10 +127,8 @@ func (r *run) value(key, s string) string {
 
 // events notes the sequence's events, in their order for each object.
 func (r *run) events() {
-	stamp := func(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond()) }
-	a := r.send(requestOf("GET /events?since="+stamp(r.began)+"&until="+stamp(time.Now()), filter("scope", "local")))
 	last := map[string]string{} // each container's action, and each of its networks'
-	for line := range bytes.Lines(a.bytes) {
+	for line := range bytes.Lines(r.eventsOf("local")) {
 		e := decode(line)
 		attrs, _ := at(e, "Actor", "Attributes").(map[string]any)
 		kind, action, id := text(e, "Type"), text(e, "Action"), r.plain(text(e, "Actor", "ID"))
@@ -165,6 +163,12 @@ func (r *run) events() {
 			r.seen["events."+kind+"."+id] += action + " "
 		}
 	}
+}
+
+// eventsOf returns the events of a scope since the run began, one on each line.
+func (r *run) eventsOf(scope string) []byte {
+	stamp := func(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond()) }
+	return r.send(requestOf("GET /events?since="+stamp(r.began)+"&until="+stamp(time.Now()), filter("scope", scope))).bytes
 }
 
 // catchesTerm reports whether a process of this machine has a handler for SIGTERM.

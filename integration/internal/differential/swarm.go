@@ -234,9 +234,7 @@ func (r *run) swarmEvents() {
 }
 
 func (r *run) noteSwarmEvents() {
-	stamp := func(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond()) }
-	a := r.send(requestOf("GET /events?since="+stamp(r.began)+"&until="+stamp(time.Now()), filter("scope", "swarm")))
-	for line := range bytes.Lines(a.bytes) {
+	for line := range bytes.Lines(r.eventsOf("swarm")) {
 		e := decode(line)
 		attrs, _ := at(e, "Actor", "Attributes").(map[string]any)
 		var words []string

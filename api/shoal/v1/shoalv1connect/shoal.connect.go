@@ -423,8 +423,9 @@ type ControlClient interface {
 	RenewCertificate(context.Context, *connect.Request[v1.RenewCertificateRequest]) (*connect.Response[v1.RenewCertificateResponse], error)
 	LeaveNode(context.Context, *connect.Request[v1.LeaveNodeRequest]) (*connect.Response[v1.LeaveNodeResponse], error)
 	JoinNode(context.Context, *connect.Request[v1.JoinNodeRequest]) (*connect.Response[v1.JoinNodeResponse], error)
-	// AdmitManager lets a manager without a store begin anew, as a new voter.
+	// Adopt takes over the containers and bridge networks that a node had before it joined.
 	Adopt(context.Context, *connect.Request[v1.AdoptRequest]) (*connect.Response[v1.AdoptResponse], error)
+	// AdmitManager lets a manager without a store begin anew, as a new voter.
 	AdmitManager(context.Context, *connect.Request[v1.AdmitManagerRequest]) (*connect.Response[v1.AdmitManagerResponse], error)
 	Assignments(context.Context, *connect.Request[v1.AssignmentsRequest]) (*connect.ServerStreamForClient[v1.AssignmentsResponse], error)
 	Report(context.Context, *connect.Request[v1.ReportRequest]) (*connect.Response[v1.ReportResponse], error)
@@ -1551,8 +1552,9 @@ type ControlHandler interface {
 	RenewCertificate(context.Context, *connect.Request[v1.RenewCertificateRequest]) (*connect.Response[v1.RenewCertificateResponse], error)
 	LeaveNode(context.Context, *connect.Request[v1.LeaveNodeRequest]) (*connect.Response[v1.LeaveNodeResponse], error)
 	JoinNode(context.Context, *connect.Request[v1.JoinNodeRequest]) (*connect.Response[v1.JoinNodeResponse], error)
-	// AdmitManager lets a manager without a store begin anew, as a new voter.
+	// Adopt takes over the containers and bridge networks that a node had before it joined.
 	Adopt(context.Context, *connect.Request[v1.AdoptRequest]) (*connect.Response[v1.AdoptResponse], error)
+	// AdmitManager lets a manager without a store begin anew, as a new voter.
 	AdmitManager(context.Context, *connect.Request[v1.AdmitManagerRequest]) (*connect.Response[v1.AdmitManagerResponse], error)
 	Assignments(context.Context, *connect.Request[v1.AssignmentsRequest], *connect.ServerStream[v1.AssignmentsResponse]) error
 	Report(context.Context, *connect.Request[v1.ReportRequest]) (*connect.Response[v1.ReportResponse], error)

@@ -3,7 +3,6 @@ package contexts
 import (
 	"bytes"
 	"compress/zlib"
-	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -14,7 +13,6 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/textfile"
-	"github.com/shoalnet/shoal/peer"
 )
 
 // A credential is a whole context in one value, for machines that keep nothing between their runs.
@@ -29,15 +27,8 @@ const CredentialName = "(credential)"
 
 // NewCredential returns a context with a new key, and the request that has the managers sign it.
 func NewCredential(addrs []string) (_ *Context, csr []byte, err error) {
-	key, err := peer.NewKey()
-	if err != nil {
-		return nil, nil, err
-	}
 	c := &Context{Addrs: addrs}
-	if c.Key, err = x509.MarshalPKCS8PrivateKey(key); err != nil {
-		return nil, nil, err
-	}
-	csr, err = peer.Request(key)
+	csr, err = c.newKey()
 	return c, csr, err
 }
 

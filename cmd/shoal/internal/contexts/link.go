@@ -132,19 +132,24 @@ func (c *Context) take(login *shoalv1.Login) {
 	}
 }
 
-// Accept makes a key, has the cluster take it with an invitation, and saves the context.
-func (c *Context) Accept(ctx context.Context, i peer.Invitation, warn io.Writer) (_ *shoalv1.User, err error) {
-	ctx = (&route{warn: warn}).with(ctx)
+// newKey gives the context a key, and returns the request that has the managers sign it.
+func (c *Context) newKey() (csr []byte, _ error) {
 	key, err := peer.NewKey()
+	if err == nil {
+		c.Key, err = x509.MarshalPKCS8PrivateKey(key)
+	}
 	if err != nil {
 		return nil, err
 	}
+	return peer.Request(key)
+}
+
+// Accept makes a key, has the cluster take it with an invitation, and saves the context.
+func (c *Context) Accept(ctx context.Context, i peer.Invitation, warn io.Writer) (_ *shoalv1.User, err error) {
+	ctx = (&route{warn: warn}).with(ctx)
 	req := &shoalv1.AcceptInvitationRequest{Secret: i.Secret}
 	req.Device, _ = os.Hostname() // it only tells a user's keys apart
-	if req.Csr, err = peer.Request(key); err != nil {
-		return nil, err
-	}
-	if c.Key, err = x509.MarshalPKCS8PrivateKey(key); err != nil {
+	if req.Csr, err = c.newKey(); err != nil {
 		return nil, err
 	}
 	// The invitation works once, so it must not be used up before the context is known to have a place.

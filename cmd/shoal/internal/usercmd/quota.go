@@ -1,8 +1,6 @@
 package usercmd
 
 import (
-	"strings"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -45,7 +43,7 @@ func quotaText(u *shoalv1.User) string {
 	var out []string
 	for _, kind := range spec.QuotaKinds() {
 		if _, has := u.Quota[kind]; has {
-			out = append(out, strings.Join([]string{kind, "=", spec.Quota(u.Used).Amount(kind), "/", spec.Quota(u.Quota).Amount(kind)}, ""))
+			out = append(out, kind+"="+spec.Quota(u.Used).Amount(kind)+"/"+spec.Quota(u.Quota).Amount(kind))
 		}
 	}
 	return joined(out)
