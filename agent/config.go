@@ -84,6 +84,8 @@ type Config struct {
 	// DefaultIssuer is the ACME directory for routes while this node leads a cluster that has chosen none;
 	// empty: the cluster's CA.
 	DefaultIssuer string
+	// DNSCommand is the program that sets the records of DNS challenges while this node leads; empty: it has none.
+	DNSCommand string
 	// VolatileDir is cleared on reboot. A manager with autolock keeps the keys of routes there; empty: nowhere.
 	VolatileDir string
 	// CPUs is the number of cores that tasks can use; 0: those of this process.

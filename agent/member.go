@@ -28,6 +28,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
+	"github.com/shoalnet/shoal/agent/internal/openrequests"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/plugins"
 	"github.com/shoalnet/shoal/agent/internal/proxy"
@@ -90,6 +91,7 @@ type member struct {
 	data       *dataplane.Dataplane
 	dns        nameserver.Server
 	proxy      *proxy.Proxy
+	open       *openrequests.Board
 	kernel     *kernel.Reader
 	claims     *claims.Verifier
 	certs      *certs.Keeper

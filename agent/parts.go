@@ -22,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
+	"github.com/shoalnet/shoal/agent/internal/openrequests"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/plugins"
@@ -88,7 +89,7 @@ func (m *member) buildControl(addr netip.AddrPort) {
 			return control.ManagerConfig{
 				Node: node, Peer: m.peer, RaftListener: m.raft, Liveness: m.directory.Liveness, Present: paths.Present,
 				Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Log: m.log,
-				DefaultIssuer: m.cfg.DefaultIssuer, Moved: m.finder.Moved,
+				DefaultIssuer: m.cfg.DefaultIssuer, DNSCommand: m.cfg.DNSCommand, Moved: m.finder.Moved,
 			}
 		},
 	})
@@ -102,8 +103,9 @@ func (m *member) buildNetwork(id identity.Identity) {
 		Serving: func() bool { return m.proxy.Serving() }, Changed: func() { m.proxy.Wake() },
 		Saved: m.files.Saved("certificates of routes"), Log: m.log,
 	})
+	m.open = openrequests.New(id.NodeID, m.g)
 	m.proxy = proxy.New(proxy.Config{
-		Certificates: m.certs.Current, Answer: m.certs.Answer,
+		Certificates: m.certs.Current, Answer: m.certs.Answer, Busy: m.open.Tell, BusyEvery: openrequests.Every,
 		Machine: m.cfg.Proxy, Changed: m.reports.Wake, Log: m.log,
 	})
 	m.dns = nameserver.New(nameserver.Config{
@@ -165,6 +167,7 @@ func (m *member) buildTasks(id identity.Identity) {
 		Probed: m.paths.Probed, Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: m.cfg.examiner(),
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup,
+		AwaitRequests:  m.open.Wait,
 		FrozenDir:      filepath.Join(m.cfg.DataDir, "frozen"),
 		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Leases: m.writers, Journal: m.journal, Log: m.log,
 	})

@@ -21,7 +21,7 @@ func (m *member) reported() report.Node {
 	listeners.Reader, _ = m.cfg.Tracer.(findings.Reader)
 	canaries := &canarycount.Counter{
 		Instance: m.cfg.Instance, Assignment: m.assigned.Get, View: m.data.View, Kernel: m.cfg.Requests,
-		Proxy: m.proxy.TaskCounts,
+		Proxy: m.proxy.TaskCounts, Waiting: m.proxy.Waiting,
 	}
 	return report.Node{
 		Tasks: m.tasks,

@@ -16,7 +16,7 @@ func Canary(c *spec.Canary) *shoalv1.Canary {
 	out := &shoalv1.Canary{State: c.State, Percent: int32(c.Percent), Target: int32(c.Target),
 		AutoMs: c.Auto.Milliseconds(), Tag: c.Tag, Revision: c.Revision, Round: c.Round, StartedAtMs: c.StartedAt,
 		WatchedMs: p.Watched.Milliseconds(), UnreadyMs: p.Unready.Milliseconds(),
-		Old: CanaryCounts(p.Old), New: CanaryCounts(p.New), Message: c.Message}
+		Old: CanaryCounts(p.Old), New: CanaryCounts(p.New), Message: c.Message, ByFile: c.ByFile}
 	if c.Spec != nil {
 		out.Spec = ServiceSpec(*c.Spec)
 	}
@@ -30,7 +30,7 @@ func ToCanary(c *shoalv1.Canary) (*spec.Canary, error) {
 	}
 	out := &spec.Canary{State: c.State, Percent: int(c.Percent), Target: int(c.Target),
 		Auto: time.Duration(c.AutoMs) * time.Millisecond, Tag: c.Tag, Revision: c.Revision, Round: c.Round,
-		StartedAt: c.StartedAtMs, Message: c.Message, Progress: spec.CanaryProgress{
+		StartedAt: c.StartedAtMs, Message: c.Message, ByFile: c.ByFile, Progress: spec.CanaryProgress{
 			Watched: time.Duration(c.WatchedMs) * time.Millisecond,
 			Unready: time.Duration(c.UnreadyMs) * time.Millisecond,
 			Old:     ToCanaryCounts(c.Old), New: ToCanaryCounts(c.New),
@@ -63,7 +63,7 @@ func CanaryRequest(r *spec.CanaryRequest) *shoalv1.CanaryRequest {
 	if r == nil {
 		return nil
 	}
-	out := &shoalv1.CanaryRequest{IfNeeded: r.IfNeeded}
+	out := &shoalv1.CanaryRequest{IfNeeded: r.IfNeeded, End: r.End}
 	if r.Percent != nil {
 		out.Percent = new(int32(*r.Percent))
 	}
@@ -78,7 +78,7 @@ func ToCanaryRequest(r *shoalv1.CanaryRequest) *spec.CanaryRequest {
 	if r == nil {
 		return nil
 	}
-	out := &spec.CanaryRequest{IfNeeded: r.IfNeeded}
+	out := &spec.CanaryRequest{IfNeeded: r.IfNeeded, End: r.End}
 	if r.Percent != nil {
 		out.Percent = new(int(*r.Percent))
 	}

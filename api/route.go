@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"math"
+	"net/netip"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/spec"
@@ -35,23 +36,36 @@ func ToRoutes(in []*shoalv1.Route) (out []spec.Route, _ error) {
 
 // Proxy returns the proxy's settings as on the wire, or nil for the defaults.
 func Proxy(p spec.Proxy) *shoalv1.Proxy {
-	if len(p.Constraints) == 0 && !p.AccessLog {
+	if len(p.Constraints)+len(p.Trusted) == 0 && !p.ProxyProtocol && !p.AccessLog {
 		return nil
 	}
-	return &shoalv1.Proxy{Constraints: p.Constraints, AccessLog: p.AccessLog}
+	out := &shoalv1.Proxy{Constraints: p.Constraints, AccessLog: p.AccessLog, ProxyProtocol: p.ProxyProtocol}
+	for _, x := range p.Trusted {
+		out.Trusted = append(out.Trusted, x.String())
+	}
+	return out
 }
 
 // ToProxy is the inverse of Proxy.
 func ToProxy(p *shoalv1.Proxy) spec.Proxy {
-	return spec.Proxy{Constraints: p.GetConstraints(), AccessLog: p.GetAccessLog()}
+	out := spec.Proxy{Constraints: p.GetConstraints(), AccessLog: p.GetAccessLog(), ProxyProtocol: p.GetProxyProtocol()}
+	for _, text := range p.GetTrusted() {
+		x, _ := netip.ParsePrefix(text) // Validate refuses the zero value
+		out.Trusted = append(out.Trusted, x)
+	}
+	return out
 }
 
 // Issuer returns an issuer as on the wire.
 func Issuer(i spec.Issuer) *shoalv1.Issuer {
-	return &shoalv1.Issuer{Directory: i.Directory, Email: i.Email, Roots: i.Roots}
+	return &shoalv1.Issuer{Directory: i.Directory, Email: i.Email, Roots: i.Roots, EabKeyId: i.EABKeyID,
+		EabSecret: i.EABSecret, DnsProvider: i.DNSProvider, DnsSecret: i.DNSSecret, DnsServer: i.DNSServer,
+		Challenge: i.Challenge}
 }
 
 // ToIssuer is the inverse of Issuer.
 func ToIssuer(i *shoalv1.Issuer) spec.Issuer {
-	return spec.Issuer{Directory: i.GetDirectory(), Email: i.GetEmail(), Roots: i.GetRoots()}
+	return spec.Issuer{Directory: i.GetDirectory(), Email: i.GetEmail(), Roots: i.GetRoots(), EABKeyID: i.GetEabKeyId(),
+		EABSecret: i.GetEabSecret(), DNSProvider: i.GetDnsProvider(), DNSSecret: i.GetDnsSecret(),
+		DNSServer: i.GetDnsServer(), Challenge: i.GetChallenge()}
 }

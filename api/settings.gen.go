@@ -386,24 +386,28 @@ func toPlainPort(in *shoalv1.Port) spec.Port {
 // plainRoute returns a message with the plain fields of in.
 func plainRoute(in *spec.Route) *shoalv1.Route {
 	return &shoalv1.Route{
-		Host:   in.Host,
-		Path:   in.Path,
-		Port:   uint32(in.Port),
-		Http:   in.HTTP,
-		Secret: in.Secret,
-		Issuer: in.Issuer,
+		Host:      in.Host,
+		Path:      in.Path,
+		Port:      uint32(in.Port),
+		Http:      in.HTTP,
+		Secret:    in.Secret,
+		Issuer:    in.Issuer,
+		Challenge: in.Challenge,
+		Options:   in.Options,
 	}
 }
 
 // toPlainRoute is the inverse of plainRoute.
 func toPlainRoute(in *shoalv1.Route) spec.Route {
 	return spec.Route{
-		Host:   in.GetHost(),
-		Path:   in.GetPath(),
-		Port:   uint16(in.GetPort()),
-		HTTP:   in.GetHttp(),
-		Secret: in.GetSecret(),
-		Issuer: in.GetIssuer(),
+		Host:      in.GetHost(),
+		Path:      in.GetPath(),
+		Port:      uint16(in.GetPort()),
+		HTTP:      in.GetHttp(),
+		Secret:    in.GetSecret(),
+		Issuer:    in.GetIssuer(),
+		Challenge: in.GetChallenge(),
+		Options:   in.GetOptions(),
 	}
 }
 

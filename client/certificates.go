@@ -62,6 +62,8 @@ func CertificateProblem(host string, c *shoalv1.CertificateInfo) string {
 	switch c.State {
 	case spec.CertificateValid:
 		return ""
+	case spec.CertificateIncomplete:
+		text = "clients reject the certificate of " + host
 	case spec.CertificateExpiring:
 		text = fmt.Sprintf("the certificate of %s expires at %s", host, at(c.NotAfterMs))
 	case spec.CertificateExpired:

@@ -25,7 +25,7 @@ func (m *Manager) judgeCanaries(ctx context.Context) {
 	for last := time.Now(); sleep.For(ctx, judgeEvery); {
 		// Time in which this leader was stalled is no time in which it has watched.
 		passed, counts := min(time.Since(last), 3*judgeEvery).Round(time.Millisecond), m.canaryCounts.Take()
-		last = time.Now()
+		last, watcher.Waiting = time.Now(), m.canaryCounts.Waiting()
 		var commands []state.JudgeCanary
 		var active bool
 		if m.fsm.read(func(s *state.State) { commands, active = watcher.Step(s, passed, counts) }); !active {
@@ -46,10 +46,14 @@ func (m *Manager) countsCanaries(node string, reported map[string]*shoalv1.Canar
 	if len(reported) == 0 {
 		return
 	}
-	totals := map[string]spec.CanaryCounts{}
+	totals, waiting := map[string]spec.CanaryCounts{}, map[string]uint64{}
 	m.fsm.read(func(s *state.State) {
 		for id, counts := range reported {
-			switch t, ok := s.TaskByID(id); {
+			t, ok := s.TaskByID(id)
+			if ok && counts.GetWaiting() > 0 {
+				waiting[id] = counts.GetWaiting()
+			}
+			switch {
 			case ok && t.Node == node:
 				totals[id] = api.ToCanaryCounts(counts)
 			case ok: // only a task's own node sees its connections
@@ -58,6 +62,7 @@ func (m *Manager) countsCanaries(node string, reported map[string]*shoalv1.Canar
 		}
 	})
 	m.canaryCounts.Add(node, totals)
+	m.canaryCounts.SetWaiting(node, waiting)
 }
 
 // The metrics of active canaries.

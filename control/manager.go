@@ -100,6 +100,8 @@ type ManagerConfig struct {
 	Tuning     Tuning
 	// DefaultIssuer is the ACME directory for routes in a cluster that has chosen none; empty: the cluster's CA.
 	DefaultIssuer string
+	// DNSCommand is the program that sets the records of DNS challenges; empty: there is none.
+	DNSCommand string
 }
 
 // RaftDir is where a manager keeps raft's log and snapshots.
@@ -172,6 +174,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m := &Manager{cfg: cfg, log: cfg.Log, fsm: newFSM(cfg.Log), lastSeen: map[string]time.Time{}, applied: map[string]uint64{}, tidings: make(bell), wakeNodes: make(chan struct{}, 1), wakeVoters: make(chan struct{}, 1)}
 	m.certificates = routecerts.New(routecerts.Config{
 		Read: m.fsm.read, Next: m.fsm.next, Propose: m.Propose, DefaultIssuer: cfg.DefaultIssuer, Log: cfg.Log,
+		DNSCommand: cfg.DNSCommand,
 	})
 	m.leases = leases.New(leases.Config{Read: m.fsm.read, Propose: m.Propose, Confirm: m.confirm, Log: cfg.Log})
 	m.reach = reach.New(reach.Config{Read: m.fsm.read, Propose: m.Propose, Alive: m.alive, Log: cfg.Log,

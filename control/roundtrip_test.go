@@ -26,6 +26,7 @@ func TestAssignmentIsWhole(t *testing.T) {
 					// What the leader tells people.
 					"shoal.v1.Task.volume_note", "shoal.v1.Task.finding", "shoal.v1.NodeInfo.findings",
 					"shoal.v1.Task.faults", "shoal.v1.Task.revision", "shoal.v1.Service.revision", "shoal.v1.Service.running", "shoal.v1.Service.stale", "shoal.v1.Service.behind", "shoal.v1.Service.faults", "shoal.v1.Service.desired", "shoal.v1.Service.completed", "shoal.v1.Service.to_complete",
+					"shoal.v1.CanaryCounts.waiting", // only in what nodes report
 					"shoal.v1.Task.canary", "shoal.v1.Canary.desired", "shoal.v1.Canary.running", "shoal.v1.Address.status",
 					"shoal.v1.NodeInfo.leader", "shoal.v1.NodeInfo.unreached", "shoal.v1.NodeInfo.voter":
 				default:

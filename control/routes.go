@@ -12,6 +12,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -44,6 +45,29 @@ func proxyNames(st *state.State) (names []string) {
 	return names
 }
 
+// doorWarnings says what keeps clients from the floating addresses, and from the routes of some services.
+func doorWarnings(st *state.State, services []spec.Service) (warnings []string) {
+	d := findings.Doors{Services: services, Addresses: st.Addresses(), Proxy: st.ProxySettings().Proxy}
+	if len(d.Addresses) > 0 {
+		d.Nodes = st.Nodes()
+	}
+	d.Named = func(address string) bool { return len(st.AddressUsers()[address]) > 0 }
+	d.Denies = func(id string) bool {
+		n, err := st.Network(id)
+		return id != "" && err == nil && n.Policy == spec.PolicyDeny
+	}
+	d.RoutesOf = func(host string) (routes []spec.Route) {
+		for _, v := range st.ServicesOfHost(host) {
+			routes = append(routes, v.Spec.Routes...)
+		}
+		return slices.DeleteFunc(routes, func(r spec.Route) bool { return r.Host != host })
+	}
+	for _, c := range append(d.Unheld(), d.Unserved()...) {
+		warnings = append(warnings, c.Message+": "+c.Hint)
+	}
+	return warnings
+}
+
 // ListRoutes returns routes with their certificates.
 func (s *service) ListRoutes(
 	_ context.Context, req *connect.Request[shoalv1.ListRoutesRequest],
@@ -60,12 +84,19 @@ func (s *service) ListRoutes(
 		switch resp.Nodes = proxyNames(st); {
 		case req.Msg.Service != "":
 			v, err := st.Service(req.Msg.Service)
-			services = []spec.Service{v}
-			return err
+			if services = []spec.Service{v}; err != nil {
+				return err
+			}
 		case host != "":
 			services = st.ServicesOfHost(host)
 		case st.HasRoutes():
 			services = st.Services()
+		}
+		if resp.Warnings = doorWarnings(st, services); req.Msg.WarningsOnly {
+			if len(resp.Nodes) == 0 && st.HasRoutes() {
+				resp.Warnings = append(resp.Warnings, findings.NoProxy)
+			}
+			services = nil
 		}
 		return nil
 	}); err != nil {
@@ -83,7 +114,7 @@ func (s *service) ListRoutes(
 	slices.Sort(hosts)
 	certificates := s.m.certificates.Describe(slices.Compact(hosts))
 	for _, r := range resp.Routes {
-		if !r.Route.Http {
+		if api.ToRoute(r.Route).HasCertificate() {
 			r.Certificate = certificates[r.Route.Host]
 		}
 	}
@@ -132,6 +163,9 @@ func (s *service) UpdateProxy(
 		Proxy: api.ToProxy(req.Msg.Proxy), Issuer: api.ToIssuer(req.Msg.Issuer), Version: req.Msg.Version,
 	}
 	if err := set.Issuer.Validate(); err != nil {
+		return nil, invalid(err)
+	}
+	if err := s.m.certificates.CheckIssuer(set.Issuer); err != nil {
 		return nil, invalid(err)
 	}
 	_, err := s.m.Propose(ctx, state.Command{UpdateProxy: &state.UpdateProxy{Settings: set}})

@@ -222,6 +222,12 @@ func (s *service) CreateService(ctx context.Context, req *connect.Request[shoalv
 
 func (s *service) UpdateService(ctx context.Context, req *connect.Request[shoalv1.UpdateServiceRequest]) (*connect.Response[shoalv1.UpdateServiceResponse], error) {
 	cmd := &state.UpdateService{Ref: req.Msg.Ref, Version: req.Msg.Version}
+	if len(req.Msg.RoutesFrom) > 0 {
+		cmd.RoutesFrom = &req.Msg.RoutesFrom
+	}
+	if cmd.RoutesFrom != nil && req.Msg.Spec == nil {
+		return nil, invalid(errors.New("taking routes from other services needs a spec that has them"))
+	}
 	if req.Msg.Spec != nil {
 		sp, err := s.serviceSpec(req.Msg.Spec)
 		if err != nil {

@@ -3,8 +3,8 @@ package docker
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/shoalnet/shoal/internal/routeopt"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -13,7 +13,7 @@ const RoutesLabel = "net.shoal.routes"
 
 // LabelRoutes returns the routes that a service's labels ask for.
 func LabelRoutes(labels map[string]string) (routes []spec.Route, _ error) {
-	for text := range strings.FieldsSeq(labels[RoutesLabel]) {
+	for _, text := range routeopt.Fields(labels[RoutesLabel]) {
 		r, err := spec.ParseRoute(text)
 		if err != nil {
 			return nil, fmt.Errorf("label %s: %w", RoutesLabel, err)

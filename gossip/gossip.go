@@ -96,7 +96,7 @@ type Gossip struct {
 	key    atomic.Pointer[crypto.Signer]
 	sealer *sealer
 	wall   *wall
-	onNote atomic.Pointer[func([]byte)]
+	onNote atomic.Pointer[[]func([]byte)]
 
 	// publishMu orders the deltas of this node as they are sent.
 	publishMu sync.Mutex

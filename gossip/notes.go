@@ -33,14 +33,24 @@ func (g *Gossip) SendNote(to netip.AddrPort, note []byte) {
 	}
 }
 
-// OnNote sets the function that gets the text of each note that arrives at the gossip port. It must not block.
-func (g *Gossip) OnNote(read func(text []byte)) { g.onNote.Store(&read) }
+// OnNote adds a function that gets the text of each note that arrives at the gossip port. It must not block.
+func (g *Gossip) OnNote(read func(text []byte)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	readers := []func([]byte){read}
+	if others := g.onNote.Load(); others != nil {
+		readers = append(readers, *others...)
+	}
+	g.onNote.Store(&readers)
+}
 
-// note passes a packet to the reader of notes, and reports whether it was a valid note.
+// note passes a packet to the readers of notes, and reports whether it was a valid note.
 func (g *Gossip) note(packet []byte) bool {
 	text, ok := g.OpenNote(packet)
-	if read := g.onNote.Load(); ok && read != nil {
-		(*read)(text)
+	if readers := g.onNote.Load(); ok && readers != nil {
+		for _, read := range *readers {
+			read(text)
+		}
 	}
 	return ok
 }

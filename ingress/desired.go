@@ -52,6 +52,7 @@ func Desired(v *spec.View) State {
 	}
 	b.sourcePorts()
 	b.routes()
+	b.routeAddresses()
 	b.egress()
 	b.floating()
 	return s

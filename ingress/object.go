@@ -102,7 +102,7 @@ type Holder struct {
 }
 
 // Kept leaves a port at one address of the host to the program that has it there.
-// It is wanted for each observed Holder with that address.
+// It is wanted for each observed Holder with that address, and for the proxy at the addresses of routes.
 type Kept struct {
 	Addr      netip.Addr
 	Published uint16

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/routing"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // routes prepares the networks of services with routes. The proxy's connections enter them like those of a published
@@ -23,6 +25,23 @@ func (b *builder) routes() {
 			}
 			b.Add(table)
 			b.nodes(n, table.V6)
+		}
+	}
+}
+
+// routeAddresses leaves ports 80 and 443 to the proxy at the floating addresses that routes are bound to, while they are
+// published at all addresses.
+func (b *builder) routeAddresses() {
+	for _, s := range b.services {
+		names, _ := routing.Addresses(s.Spec.Routes)
+		for _, name := range names {
+			for _, addr := range b.address(name).Addrs {
+				for _, port := range []uint16{spec.HTTPPort, spec.HTTPSPort} {
+					if b.Get(portKey{published: port, protocol: spec.TCP, v6: addr.Is6()}) != nil {
+						b.Add(Kept{Addr: addr, Published: port, Protocol: spec.TCP})
+					}
+				}
+			}
 		}
 	}
 }

@@ -32,6 +32,8 @@ type pebble struct {
 	validity time.Duration
 	client   *http.Client
 	stop     func()
+	resolver string
+	bindings map[string]string // MAC keys by key ID; nil: accounts need none
 
 	// fault sees each request first, and returns true if it has answered.
 	fault            atomic.Pointer[func(http.ResponseWriter, *http.Request) bool]
@@ -68,7 +70,7 @@ func (s site) pebble(node int, validity time.Duration) *pebble {
 	roots.AppendCertsFromPEM(own.Chain)
 	transport := &http.Transport{DialContext: s.dialOutside, TLSClientConfig: &tls.Config{RootCAs: roots}}
 	s.Cleanup(transport.CloseIdleConnections)
-	p := &pebble{site: s, dir: s.TempDir(), validity: validity}
+	p := &pebble{site: s, dir: s.TempDir(), validity: validity, resolver: "127.0.0.1:8053"}
 	p.client = &http.Client{Transport: transport, Timeout: slow(10 * time.Second)}
 	p.write("cert.pem", own.Chain)
 	p.write("key.pem", own.Key)
@@ -125,11 +127,12 @@ func (p *pebble) start() {
 	config, _ := json.Marshal(map[string]any{"pebble": map[string]any{
 		"listenAddress": "127.0.0.1:14000", "managementListenAddress": "127.0.0.1:15000",
 		"certificate": p.file("cert.pem"), "privateKey": p.file("key.pem"), "httpPort": 80, "tlsPort": 443,
-		"certificateValidityPeriod": int(p.validity.Seconds()),
+		"certificateValidityPeriod":      int(p.validity.Seconds()),
+		"externalAccountBindingRequired": p.bindings != nil, "externalAccountMACKeys": p.bindings,
 	}})
 	p.write("config.json", config)
 	p.stop = p.startOutside([]string{"PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=10", "PEBBLE_AUTHZREUSE=0"},
-		"pebble", "-config", p.file("config.json"), "-dnsserver", "127.0.0.1:8053")
+		"pebble", "-config", p.file("config.json"), "-dnsserver", p.resolver)
 	p.eventually(slow(time.Minute), func() error { _, err := p.get("https://127.0.0.1:14000/dir"); return err })
 }
 

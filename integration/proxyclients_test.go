@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -33,7 +34,9 @@ const originVariable = "SHOAL_TEST_ORIGIN"
 func serveOrigin() int {
 	name, _ := os.Hostname()
 	srv := proxytest.Origin(name)
-	srv.Addr = ":8000"
+	if srv.Addr = ":" + cmp.Or(os.Getenv("ORIGIN_PORT"), "8000"); os.Getenv("ORIGIN_HANGS") != "" {
+		srv.Handler = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	}
 	fmt.Fprintln(os.Stderr, srv.ListenAndServe())
 	return 1
 }

@@ -130,7 +130,8 @@ declare -A topics=(
   [docker]='differential docker dockernode dockerterminal'
   [faults]='calm chaos files large names readdress service'
   [network]='attack causes compare fastpath firewalladvice flood scenes sceneupgrade sockets'
-  [routes]='canary proxy routecerts'
+  [routes]='canary proxy routecerts routeorders'
+  [door]='door'
 )
 
 # topic_of FILE prints the topic of a file of integration.

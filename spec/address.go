@@ -2,11 +2,13 @@ package spec
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 )
 
@@ -24,8 +26,9 @@ const (
 const (
 	MaxAddresses          = 256 // in a cluster
 	maxAddressConstraints = 64
-	maxAddressText        = 16 << 10 // bytes of an address's labels and constraints; every node gets them
-	maxInterfaceName      = 15       // IFNAMSIZ, without the NUL
+	maxAddressText        = 16 << 10         // bytes of an address's labels and constraints; every node gets them
+	maxFailoverAfter      = 10 * time.Second // well below the time for which a kernel keeps an address without its agent
+	maxInterfaceName      = 15               // IFNAMSIZ, without the NUL
 )
 
 // Address is a floating address: it belongs to the cluster, and moves between nodes. Its name and its IP addresses
@@ -40,6 +43,8 @@ type Address struct {
 	// Interface is the device on which a node announces it; empty: the one whose subnet has the address.
 	Interface   string   `json:"interface,omitempty" level:"11"`
 	Constraints []string `json:"constraints,omitempty" level:"11"`
+	// FailoverAfter is how long a holder may be silent until another node takes the address; 0: as short as possible.
+	FailoverAfter time.Duration `json:"failover_after,omitempty" level:"17"`
 	// MoveTo is the ID of the node that the last move named. Moves grows with each move.
 	MoveTo  string `json:"move_to,omitempty" level:"11"`
 	Moves   uint64 `json:"moves,omitempty" level:"11"`
@@ -115,6 +120,10 @@ func (a Address) validateAnnounce() error {
 	switch {
 	case !slices.Contains([]string{AnnounceARP, AnnounceRoute, AnnounceCommand}, a.Announce):
 		return fmt.Errorf("announce %q: use %s, %s or %s", a.Announce, AnnounceARP, AnnounceRoute, AnnounceCommand)
+	case a.FailoverAfter < 0 || a.FailoverAfter > maxFailoverAfter:
+		return fmt.Errorf("failover after %s: use up to %s, or 0 for as soon as possible", a.FailoverAfter, maxFailoverAfter)
+	case a.FailoverAfter > 0 && a.Announce == AnnounceRoute:
+		return errors.New("with announce route, the routing daemon has the time of a failover: use --failover-after 0")
 	case len(a.Interface) > maxInterfaceName || strings.ContainsFunc(a.Interface, odd):
 		return fmt.Errorf("interface %q: use the name of a network device, like eth0", a.Interface)
 	}
@@ -151,6 +160,9 @@ func (s ServiceSpec) AddressNames() []string {
 		if p.Floating != "" {
 			out = append(out, p.Floating)
 		}
+	}
+	for _, r := range s.Routes {
+		out = append(out, r.options().Addresses...)
 	}
 	slices.Sort(out)
 	return slices.Compact(out)

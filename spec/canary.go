@@ -52,6 +52,8 @@ type Canary struct {
 	Round     uint64         `json:"round,omitempty" level:"11"`
 	StartedAt int64          `json:"started_at,omitempty" level:"11"` // Unix milliseconds
 	Progress  CanaryProgress `json:"progress,omitzero" level:"11"`
+	// ByFile is set if a stack file has begun the canary, so that a file without one ends it.
+	ByFile bool `json:"by_file,omitempty" level:"17"`
 	// Message says why the canary has ended, or else how its last replica failed.
 	Message string `json:"message,omitempty" level:"11"`
 }
@@ -129,6 +131,8 @@ type CanaryRequest struct {
 	Auto    *time.Duration `json:"auto,omitempty" level:"11"`
 	// IfNeeded makes an update that replaces no task an ordinary update. Without it, such an update is refused.
 	IfNeeded bool `json:"if_needed,omitempty" level:"11"`
+	// End makes the update an ordinary one that ends the canary. It promotes a canary that has the update's version.
+	End bool `json:"end,omitempty" level:"17"`
 }
 
 // Validate reports the first thing wrong.

@@ -10,6 +10,8 @@ type Certificate struct {
 	Hosts []string `json:"hosts,omitempty" level:"11"` // as in Route.Host
 	Chain []byte   `json:"chain,omitempty" level:"11"` // PEM, the leaf first
 	Key   []byte   `json:"key,omitempty" level:"11"`   // PEM
+	// Logins has the secrets of the hosts' basic auth, by name. A host without TLS has only these.
+	Logins map[string][]byte `json:"logins,omitempty" level:"17"`
 }
 
 // LogValue keeps the key out of logs.
@@ -20,6 +22,8 @@ const (
 	CertificatePending  = "pending"  // the host has none yet, and no order has failed
 	CertificateValid    = "valid"    // nothing needs attention
 	CertificateExpiring = "expiring" // it is valid, but its renewal fails, or its owner must replace it soon
-	CertificateExpired  = "expired"
-	CertificateFailed   = "failed" // the host has none, and the last order has failed
+	// CertificateIncomplete is a user's own certificate whose chain lacks its issuer, or is damaged.
+	CertificateIncomplete = "incomplete"
+	CertificateExpired    = "expired"
+	CertificateFailed     = "failed" // the host has none, and the last order has failed
 )

@@ -22,6 +22,7 @@ const (
 	GrantVolume        = "volume"
 	GrantName          = "name"
 	GrantRoute         = "route"
+	GrantAuth          = "auth"
 	GrantImage         = "image"
 	GrantPort          = "port"
 	GrantAddress       = "address"
@@ -45,7 +46,7 @@ const (
 var grantValues = map[string]func(string) (string, error){
 	GrantNetwork: asIs, GrantSecret: asIs, GrantConfig: asIs, GrantVolume: asIs, GrantImage: asIs, GrantAddress: asIs,
 	GrantSecurityOpt: asIs, GrantVolumeDriver: asIs, GrantLogAddress: asIs,
-	GrantName: inLowerCase, GrantRoute: inLowerCase, GrantNamespace: inLowerCase,
+	GrantName: inLowerCase, GrantRoute: inLowerCase, GrantAuth: inLowerCase, GrantNamespace: inLowerCase,
 	GrantCap:  func(v string) (string, error) { return CapabilityName(v), nil },
 	GrantPort: grantedPort, GrantSubnet: grantedSubnet, GrantBind: grantedBind, GrantDevice: grantedPath,
 

@@ -20,6 +20,13 @@ const (
 	LetsEncrypt = "https://acme-v02.api.letsencrypt.org/directory"
 )
 
+// Values of Issuer.DNSProvider.
+const (
+	DNSRFC2136    = "rfc2136"
+	DNSCloudflare = "cloudflare"
+	DNSCommand    = "command"
+)
+
 // Limits of an Issuer, in bytes.
 const (
 	maxDirectory = 1024
@@ -34,6 +41,16 @@ type Issuer struct {
 	Email     string `json:"email,omitempty" level:"11"` // of the ACME account
 	// Roots are the PEM certificates by which the directory's server is trusted; empty: the system's.
 	Roots string `json:"roots,omitempty" level:"11"`
+	// EABKeyID and the MAC key in the secret EABSecret bind the ACME account to an account at the CA.
+	EABKeyID  string `json:"eab_key_id,omitempty" level:"17"`
+	EABSecret string `json:"eab_secret,omitempty" level:"17"`
+	// DNSProvider sets the records of DNS challenges, with the credentials in the secret DNSSecret; empty: none does.
+	DNSProvider string `json:"dns_provider,omitempty" level:"17"`
+	DNSSecret   string `json:"dns_secret,omitempty" level:"17"`
+	// DNSServer is asked for zones and records, and gets the updates of DNSRFC2136; empty: the leader's resolver.
+	DNSServer string `json:"dns_server,omitempty" level:"17"`
+	// Challenge is ChallengeDNS, or empty for HTTP wherever that is possible.
+	Challenge string `json:"challenge,omitempty" level:"17"`
 }
 
 // ParseIssuer returns the Directory that a word or a URL stands for.
@@ -65,6 +82,9 @@ func (i Issuer) Validate() error {
 	if i.Email != "" && (err != nil || a.Address != i.Email || len(i.Email) > maxEmail) {
 		return fmt.Errorf("e-mail address %q is not valid: use one like admin@example.com", i.Email)
 	}
+	if err := i.validateChallenges(); err != nil {
+		return err
+	}
 	switch {
 	case i.Roots == "":
 	case i.Directory == "" || i.Directory == IssuerCluster:
@@ -79,10 +99,30 @@ func (i Issuer) Validate() error {
 	return nil
 }
 
+func (i Issuer) validateChallenges() error {
+	switch {
+	case (i.EABKeyID == "") != (i.EABSecret == "") || len(i.EABKeyID) > maxDirectory:
+		return errors.New("an external account binding has two parts: give --eab-kid and --eab-secret")
+	case !slices.Contains([]string{"", DNSRFC2136, DNSCloudflare, DNSCommand}, i.DNSProvider):
+		return fmt.Errorf("DNS provider %q is unknown: use rfc2136, cloudflare, command or none", i.DNSProvider)
+	case i.Challenge != "" && i.Challenge != ChallengeDNS:
+		return fmt.Errorf("challenge %q is unknown: use http or dns", i.Challenge)
+	case i.DNSProvider == "" && i.DNSSecret+i.DNSServer+i.Challenge != "":
+		return errors.New("DNS challenges need a provider: give --dns-provider")
+	case i.DNSProvider != "" && i.DNSProvider != DNSCommand && i.DNSSecret == "":
+		return fmt.Errorf("DNS provider %s needs credentials: name their secret with --dns-secret", i.DNSProvider)
+	case i.DNSProvider == DNSRFC2136 && i.DNSServer == "":
+		return errors.New("DNS provider rfc2136 needs the server that takes the updates: give --dns-server")
+	case len(i.DNSServer) > maxDirectory || strings.ContainsAny(i.DNSServer, "/ "):
+		return fmt.Errorf("DNS server %.80q is not valid: use HOST or HOST:PORT", i.DNSServer)
+	}
+	return nil
+}
+
 // For returns the directory that issues a host's certificate, or IssuerCluster.
 // A public CA gets no order for a name that it can't issue.
 func (i Issuer) For(host string) string {
-	if i.Directory == "" || PrivateHost(host) && !i.private() {
+	if i.Directory == "" || host == anyHost || PrivateHost(host) && !i.private() {
 		return IssuerCluster
 	}
 	return i.Directory

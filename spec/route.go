@@ -13,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/net/idna"
+
+	"github.com/shoalnet/shoal/internal/routeopt"
 )
 
 // The TCP ports at which the proxy serves routes.
@@ -20,6 +22,15 @@ const (
 	HTTPPort  = 80
 	HTTPSPort = 443
 )
+
+// LevelRouteOptions is the feature level of the options of routes.
+const LevelRouteOptions = 17
+
+// ChallengeDNS has the CA validate a host by a DNS record.
+const ChallengeDNS = "dns"
+
+// anyHost is the Host of a route for all names that have no other.
+const anyHost = "*"
 
 // Limits of routes.
 const (
@@ -30,15 +41,42 @@ const (
 // Route sends the HTTP requests for a host and a path to a port of a service's replicas.
 type Route struct {
 	// Host is in lower case and punycode, without a final dot. It may begin with "*.", which stands for one label.
+	// "*" stands for all names that have no other route.
 	Host string `json:"host,omitempty" level:"11"`
 	// Path is a prefix of whole segments, decoded, without a final slash; empty: all paths.
 	Path string `json:"path,omitempty" level:"11"`
-	Port uint16 `json:"port,omitempty" level:"11"` // in the task
+	Port uint16 `json:"port,omitempty" level:"11"` // in the task; 0 for a redirect
 	HTTP bool   `json:"http,omitempty" level:"11"` // served without TLS
 	// Secret names the secret with the host's certificate and key; empty: the managers get one.
 	Secret string `json:"secret,omitempty" level:"11"`
 	// Issuer is IssuerCluster, or empty for the issuer of the cluster's settings.
 	Issuer string `json:"issuer,omitempty" level:"11"`
+	// Challenge is ChallengeDNS, or empty for the challenge of the cluster's settings.
+	Challenge string `json:"challenge,omitempty" level:"17"`
+	// Options has all other options, separated by commas, in the spelling of Canonical.
+	Options string `json:"options,omitempty" level:"17"`
+}
+
+// NeedsLevel returns the feature level that the route's host needs.
+func (r Route) NeedsLevel() (int, string) {
+	if r.Host == anyHost {
+		return LevelRouteOptions, "host"
+	}
+	return 0, ""
+}
+
+// options returns the options of a valid route.
+func (r Route) options() routeopt.Options {
+	o, _ := routeopt.Parse(r.Options, r.Path)
+	return o
+}
+
+// HasCertificate reports whether the proxy needs a certificate for the route.
+func (r Route) HasCertificate() bool { return !r.HTTP && !r.options().Passthrough }
+
+// Secrets returns the names of the secrets that the route uses.
+func (r Route) Secrets() []string {
+	return slices.DeleteFunc([]string{r.Secret, r.options().BasicAuth}, func(name string) bool { return name == "" })
 }
 
 // Name returns the host and the path, which identify a route in the cluster.
@@ -57,12 +95,17 @@ func (r Route) URL() string {
 
 // String returns the route as ParseRoute reads it.
 func (r Route) String() string {
-	text := fmt.Sprintf("%s:%d", r.Name(), r.Port)
+	text := r.Name()
+	if r.Port != 0 {
+		text += ":" + strconv.Itoa(int(r.Port))
+	}
 	if r.HTTP {
 		text = "http://" + text
 	}
-	if source := r.Source(); source != "" {
-		text += "," + source
+	for _, options := range []string{r.Source(), r.Options} {
+		if options != "" {
+			text += "," + options
+		}
 	}
 	return text
 }
@@ -74,14 +117,16 @@ func (r Route) Source() string {
 		return "secret=" + r.Secret
 	case r.Issuer != "":
 		return "issuer=" + r.Issuer
+	case r.Challenge != "":
+		return "challenge=" + r.Challenge
 	}
 	return ""
 }
 
-// ParseRoute reads [http://]HOST[/PATH]:PORT, which ",secret=NAME" or ",issuer=cluster" may follow.
+// ParseRoute reads [http://]HOST[/PATH]:PORT, which options like ",secret=NAME" may follow.
 func ParseRoute(text string) (Route, error) {
 	r, err := parseRoute(text)
-	if err == nil && r.Port == 0 {
+	if err == nil && r.Port == 0 && !r.options().Redirects() {
 		err = errors.New("the service's port is missing: use [http://]HOST[/PATH]:PORT, like shop.example.com:8000")
 	}
 	if err != nil {
@@ -103,8 +148,7 @@ func ParseRouteName(text string) (Route, error) {
 var finalPort = regexp.MustCompile(`(?s)^(.*):([-+]?[0-9]*)$`)
 
 func parseRoute(text string) (r Route, err error) {
-	options := strings.Split(strings.TrimSpace(strings.TrimPrefix(text, "\ufeff")), ",")
-	rest := options[0]
+	rest, options, hasOptions := strings.Cut(strings.TrimSpace(strings.TrimPrefix(text, "\ufeff")), ",")
 	if scheme, after, ok := strings.Cut(rest, "://"); ok {
 		if r.HTTP, rest = strings.EqualFold(scheme, "http"), after; !r.HTTP && !strings.EqualFold(scheme, "https") {
 			return r, fmt.Errorf("scheme %q is not supported: use http://, or none for HTTPS", scheme)
@@ -124,17 +168,31 @@ func parseRoute(text string) (r Route, err error) {
 	if r.Path, err = url.PathUnescape("/" + path); err != nil {
 		return r, fmt.Errorf("path: %w", err)
 	}
-	r.Host = host
-	for _, option := range options[1:] {
-		key, value, _ := strings.Cut(strings.TrimSpace(option), "=")
-		field := map[string]*string{"secret": &r.Secret, "issuer": &r.Issuer}[strings.ToLower(key)]
-		if field == nil || value == "" || *field != "" {
-			return r, fmt.Errorf("option %q is unknown, empty or repeated: use secret=NAME or issuer=cluster, "+
-				"and give each route on its own", option)
+	if r.Host = host; hasOptions {
+		if err := r.setOptions(options); err != nil {
+			return r, err
 		}
-		*field = value
 	}
 	return r.Canonical()
+}
+
+// setOptions takes those options that have a field, and leaves the others to Canonical.
+func (r *Route) setOptions(text string) error {
+	items, err := routeopt.Split(text)
+	fields := map[string]*string{"secret": &r.Secret, "issuer": &r.Issuer, "challenge": &r.Challenge}
+	var others []routeopt.Item
+	for _, item := range items {
+		switch field := fields[item.Key]; {
+		case field == nil && item.Key != "":
+			others = append(others, item)
+		case field == nil || item.Value == "" || *field != "":
+			return fmt.Errorf("option %q is empty or repeated: give it once, like secret=NAME or issuer=cluster", item.Key)
+		default:
+			*field = item.Value
+		}
+	}
+	r.Options = routeopt.Join(others)
+	return err
 }
 
 // hostProfile maps names as browsers do.
@@ -147,6 +205,9 @@ func (r Route) Canonical() (Route, error) {
 		return r, badHost(r.Host[:maxHost] + "…")
 	}
 	ascii, err := hostProfile.ToASCII(domain)
+	if r.Host == anyHost {
+		ascii, err = anyHost, nil
+	}
 	if err != nil || !utf8.ValidString(domain) {
 		return r, badHost(r.Host)
 	}
@@ -154,6 +215,13 @@ func (r Route) Canonical() (Route, error) {
 		r.Host = "*." + r.Host
 	}
 	r.Path, r.Issuer = strings.TrimSuffix(r.Path, "/"), strings.ToLower(r.Issuer)
+	o, err := routeopt.Parse(r.Options, r.Path)
+	if err != nil {
+		return r, err
+	}
+	if r.Options, r.Challenge = o.String(), strings.ToLower(r.Challenge); o.Redirects() {
+		r.Port = 0
+	}
 	return r, r.validateName()
 }
 
@@ -173,7 +241,7 @@ func badHost(host string) error {
 // validateName checks all but the port. It uses no tables that may differ between managers.
 func (r Route) validateName() error {
 	switch {
-	case len(r.Host) > maxHost || !hostPattern().MatchString(r.Host):
+	case r.Host != anyHost && (len(r.Host) > maxHost || !hostPattern().MatchString(r.Host)):
 		return badHost(r.Host)
 	case numericEnd.MatchString(r.Host):
 		return fmt.Errorf("host %s is an address, and routes go by name: use a name, or publish a port", r.Host)
@@ -181,10 +249,39 @@ func (r Route) validateName() error {
 		return fmt.Errorf("issuer %q is unknown: use issuer=cluster, or set another with 'shoal route config'", r.Issuer)
 	case r.Secret != "" && r.Issuer != "":
 		return errors.New("secret and issuer both choose the certificate: use one of them")
+	case r.Challenge != "" && r.Challenge != ChallengeDNS:
+		return fmt.Errorf("challenge %q is unknown: use challenge=dns", r.Challenge)
+	case r.Challenge != "" && (r.Secret != "" || r.Issuer != "" || r.Host == anyHost):
+		return errors.New("challenge is for a certificate that is ordered: leave it out with secret, issuer or the host *")
 	case r.HTTP && r.Source() != "":
 		return fmt.Errorf("a route with http:// has no certificate: leave out http:// or %s", r.Source())
 	}
-	return validateRoutePath(r.Path)
+	return cmp.Or(validateRoutePath(r.Path), r.validateOptions())
+}
+
+func (r Route) validateOptions() error {
+	o, err := routeopt.Parse(r.Options, r.Path)
+	switch {
+	case err != nil:
+		return err
+	case o.Passthrough && (r.HTTP || r.Source() != ""):
+		return errors.New("with passthrough the service has the certificate: leave out http://, secret, issuer and challenge")
+	case o.MinTLS != "" && r.HTTP:
+		return errors.New("a route with http:// needs no TLS: leave out http:// or min-tls")
+	case o.Internal && (!r.HTTP || strings.HasPrefix(r.Host, anyHost)):
+		return errors.New("an internal route needs http:// and a plain name, like http://auth:9091,internal")
+	}
+	return nil
+}
+
+// Occupies reports whether the route keeps a port from being published. The port's IP address isn't compared with
+// those of the route's floating addresses.
+func (r Route) Occupies(p Port) bool {
+	if !p.TakenByRoutes() {
+		return false
+	}
+	o := r.options()
+	return !o.Internal && (len(o.Addresses) == 0 || slices.Contains(o.Addresses, p.Floating))
 }
 
 func validateRoutePath(path string) error {
@@ -207,7 +304,7 @@ func validateRoutePath(path string) error {
 // Validate reports the first thing wrong with a route as it is stored.
 func (r Route) Validate() error {
 	err := r.validateName()
-	if err == nil && r.Port == 0 {
+	if err == nil && r.Port == 0 && !r.options().Redirects() {
 		err = errors.New("the service's port is missing: use 1 to 65535")
 	}
 	if err != nil {
@@ -228,7 +325,8 @@ func (s ServiceSpec) validateRoutes() error {
 	if len(s.Routes) > MaxRoutes {
 		return fmt.Errorf("%d routes are too many: use %d at most", len(s.Routes), MaxRoutes)
 	}
-	seen, sources := map[string]bool{}, map[string]string{}
+	seen, sources, paths := map[string]bool{}, map[string]string{}, map[string]int{}
+	var passed []string // hosts
 	for _, r := range s.Routes {
 		if err := r.Validate(); err != nil {
 			return err
@@ -239,11 +337,18 @@ func (s ServiceSpec) validateRoutes() error {
 		if was, is := sources[r.Host], r.Source(); was != "" && is != "" && was != is {
 			return fmt.Errorf("host %s has both %s and %s: a host has one certificate", r.Host, was, is)
 		}
+		if i := slices.IndexFunc(s.Ports, r.Occupies); i >= 0 {
+			return fmt.Errorf("port %d/tcp can't be published beside routes, which use ports 80 and 443: choose another",
+				s.Ports[i].Published)
+		}
+		if r.options().Passthrough {
+			passed = append(passed, r.Host)
+		}
+		paths[r.Host]++
 		seen[r.Name()], sources[r.Host] = true, cmp.Or(sources[r.Host], r.Source())
 	}
-	if i := slices.IndexFunc(s.Ports, Port.TakenByRoutes); i >= 0 {
-		return fmt.Errorf("port %d/tcp can't be published beside routes, which use ports 80 and 443: choose another",
-			s.Ports[i].Published)
+	if i := slices.IndexFunc(passed, func(host string) bool { return paths[host] > 1 }); i >= 0 {
+		return fmt.Errorf("host %s has a route with passthrough, which takes all of its paths: remove the others", passed[i])
 	}
 	return nil
 }

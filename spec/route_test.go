@@ -7,18 +7,22 @@ import (
 
 func TestParseRoute(t *testing.T) {
 	for text, want := range map[string]string{
-		"shop.example.com:8000":                  "shop.example.com:8000",
-		"\ufeffHTTPS://Shop.Example.COM.:80\r\n": "shop.example.com:80",
-		"HTTP://localhost/:1":                    "http://localhost:1",
-		"a.test/API/v1/:65535":                   "a.test/API/v1:65535",
-		"a.test/v1/job:run:80":                   "a.test/v1/job:run:80",
-		"a.test/caf%C3%A9:80":                    "a.test/café:80",
-		"*.Bücher.example:80":                    "*.xn--bcher-kva.example:80",
-		"XN--BCHER-KVA.example:80":               "xn--bcher-kva.example:80",
-		"faß.de:80":                              "xn--fa-hia.de:80",
-		"r3--cache.test:80":                      "r3--cache.test:80",
-		"a.test:80, Secret=Own":                  "a.test:80,secret=Own",
-		"a.test:80,issuer=Cluster":               "a.test:80,issuer=cluster",
+		"shop.example.com:8000":                    "shop.example.com:8000",
+		"\ufeffHTTPS://Shop.Example.COM.:80\r\n":   "shop.example.com:80",
+		"HTTP://localhost/:1":                      "http://localhost:1",
+		"a.test/API/v1/:65535":                     "a.test/API/v1:65535",
+		"a.test/v1/job:run:80":                     "a.test/v1/job:run:80",
+		"a.test/caf%C3%A9:80":                      "a.test/café:80",
+		"*.Bücher.example:80":                      "*.xn--bcher-kva.example:80",
+		"XN--BCHER-KVA.example:80":                 "xn--bcher-kva.example:80",
+		"faß.de:80":                                "xn--fa-hia.de:80",
+		"*:443,Proxy-Protocol,passthrough":         "*:443,passthrough,proxy-protocol",
+		"www.a.test:80,redirect=https://a.test":    "www.a.test,redirect=https://a.test",
+		"a.test/api:80,strip-prefix,challenge=DNS": "a.test/api:80,challenge=dns,strip-prefix=/api",
+		`a.test:80,response-header="vary: a, b"`:   `a.test:80,response-header="Vary:a, b"`,
+		"r3--cache.test:80":                        "r3--cache.test:80",
+		"a.test:80, Secret=Own":                    "a.test:80,secret=Own",
+		"a.test:80,issuer=Cluster":                 "a.test:80,issuer=cluster",
 	} {
 		if r, err := ParseRoute(text); err != nil || r.String() != want {
 			t.Errorf("%q: got %s, %v; want %s", text, r, err, want)
@@ -35,7 +39,15 @@ func TestParseRoute(t *testing.T) {
 		"[::1]:80":                            "one port",
 		"192.0.2.1:80":                        "is an address",
 		"tcp://a.test:80":                     "scheme",
-		"*:80":                                "not a valid name",
+		"**:80":                               "not a valid name",
+		"*:80,challenge=dns":                  "leave it out",
+		"a.test:80,challenge=tls":             "unknown",
+		"a.test:80,allow":                     "an address",
+		"a.test:80,":                          "empty",
+		"a.test:80,internal":                  "needs http://",
+		"a.test/a:80,passthrough":             "can't have a path",
+		"http://a.test:80,passthrough":        "has the certificate",
+		"a.test:80,strip-prefix":              "a path like",
 		"a.*.test:80":                         "not a valid name",
 		"a..test:80":                          "not a valid name",
 		"a.test..:80":                         "not a valid name",
@@ -60,7 +72,8 @@ func TestParseRoute(t *testing.T) {
 }
 
 func FuzzParseRoute(f *testing.F) {
-	for _, seed := range []string{"a.test:80", "http://*.Bücher.example./a%2Fb/:1", "a/b:1:2,secret=x"} {
+	for _, seed := range []string{"a.test:80", "http://*.Bücher.example./a%2Fb/:1", "a/b:1:2,secret=x",
+		`a/b:1,sticky,request-header="a: \"b,c"`} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

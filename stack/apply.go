@@ -166,7 +166,7 @@ func (d *deployment) units() (units []rollout.Unit, names []string) {
 		if d.settings.Import && !changes {
 			continue
 		}
-		u := rollout.Unit{Name: v.name, Needs: v.needs, Service: v.is, Canary: v.canary() != nil}
+		u := rollout.Unit{Name: v.name, Needs: v.needs, Service: v.is, Canary: v.canary() != nil && !v.canary().End}
 		now, later := d.splitMoves(v)
 		if changes {
 			u.Change = func(ctx context.Context) (*shoalv1.Service, error) {
@@ -190,10 +190,10 @@ func (d *deployment) units() (units []rollout.Unit, names []string) {
 
 // splitMoves separates the ports that a service takes with its change from those that it takes once
 // it runs. Until then a pruned service goes on answering there. Ports of mode host can't wait,
-// because they decide where replicas are placed.
+// because they decide where replicas are placed. Routes always wait.
 func (d *deployment) splitMoves(v *servicePlan) (now, later []portMove) {
 	for _, m := range v.takes {
-		if !d.Detach && v.is.GetRunning() == 0 && d.pruned[m.holder] != nil && m.port.Mode != spec.PortHost {
+		if m.route != "" || !d.Detach && v.is.GetRunning() == 0 && d.pruned[m.holder] != nil && m.port.Mode != spec.PortHost {
 			later = append(later, m)
 		} else {
 			now = append(now, m)
@@ -231,18 +231,34 @@ func (d *deployment) change(ctx context.Context, v *servicePlan, take, leave []p
 // sendTries is how often an update is tried while others, such as autoscalers, change the service.
 const sendTries = 5
 
-// send gives a service its new spec, with the ports of take and without those of leave.
+// send gives a service its new spec, with the ports and routes of take and without those of leave.
 func (d *deployment) send(ctx context.Context, v *servicePlan, take, leave []portMove) (*shoalv1.Service, error) {
+	gently := true
 	for try := 1; ; try++ {
-		s, err := d.sendOnce(ctx, v, take, leave)
-		if try == sendTries || connect.CodeOf(err) != connect.CodeAborted {
-			return s, err
+		s, err := d.sendOnce(ctx, v, take, leave, gently)
+		switch code := connect.CodeOf(err); {
+		case err == nil || try == sendTries:
+		case code == connect.CodeAborted:
+			continue
+		// Older managers can't move a route in one step, and the new spec may rule out a route that the service lends.
+		case gently && (movesRoutes(take) || len(d.lent(v.is)) > 0) &&
+			(code == connect.CodeFailedPrecondition || code == connect.CodeInvalidArgument):
+			gently = false
+			continue
 		}
+		return s, err
 	}
 }
 
-// sendOnce asks for the service again, which others may have changed since the plan was made.
-func (d *deployment) sendOnce(ctx context.Context, v *servicePlan, take, leave []portMove) (s *shoalv1.Service, err error) {
+func movesRoutes(moves []portMove) bool {
+	return slices.ContainsFunc(moves, func(m portMove) bool { return m.route != "" })
+}
+
+// sendOnce asks for the service again, which others may have changed since the plan was made. gently has routes move
+// in one step, and only when their new service runs.
+func (d *deployment) sendOnce(
+	ctx context.Context, v *servicePlan, take, leave []portMove, gently bool,
+) (s *shoalv1.Service, err error) {
 	is, err := d.find(ctx, v.name)
 	if err != nil {
 		return nil, err
@@ -250,6 +266,10 @@ func (d *deployment) sendOnce(ctx context.Context, v *servicePlan, take, leave [
 	want, err := d.wanted(ctx, v, is, leave)
 	if err != nil {
 		return nil, err
+	}
+	req := &shoalv1.UpdateServiceRequest{Ref: is.GetId(), Version: is.GetVersion(), Spec: want, Canary: v.canaryOf(is)}
+	if gently && v.file != nil {
+		want.Routes = append(want.Routes, api.Routes(d.lent(is))...)
 	}
 	var released []*shoalv1.Service
 	defer func() {
@@ -262,7 +282,12 @@ func (d *deployment) sendOnce(ctx context.Context, v *servicePlan, take, leave [
 		if err != nil {
 			return nil, err
 		}
-		if without := withoutPorts(holder, take); without != nil {
+		moves := take
+		if gently && holder != nil && movesRoutes(take) {
+			req.RoutesFrom = append(req.RoutesFrom, holder.Id)
+			moves = slices.DeleteFunc(slices.Clone(take), func(m portMove) bool { return m.route != "" })
+		}
+		if without := withoutPorts(holder, moves); without != nil {
 			if _, err := d.c.UpdateService(ctx, client.EditService(without).Request()); err != nil {
 				return nil, err
 			}
@@ -272,8 +297,7 @@ func (d *deployment) sendOnce(ctx context.Context, v *servicePlan, take, leave [
 	if is == nil {
 		return d.c.CreateService(ctx, want)
 	}
-	return d.c.UpdateService(ctx, &shoalv1.UpdateServiceRequest{Ref: is.Id, Version: is.Version, Spec: want,
-		Canary: v.canary()})
+	return d.c.UpdateService(ctx, req)
 }
 
 // wanted returns the spec for a service that is as is now, without the ports of leave.

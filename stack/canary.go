@@ -34,9 +34,9 @@ func (in ownSource) canary() (*spec.CanaryRequest, error) {
 	return &r, nil
 }
 
-// deployed returns the service that the file is compared with. With a canary in the file, it has its newest spec.
+// deployed returns the service that the file is compared with. With a canary in or by the file, it has its newest spec.
 func (s *Service) deployed(is *shoalv1.Service) *shoalv1.Service {
-	if s.Canary != nil && is != nil {
+	if s.Canary != nil && is != nil || client.ActiveCanary(is).GetByFile() {
 		return client.EditCanary(is).Service
 	}
 	return is
@@ -45,6 +45,9 @@ func (s *Service) deployed(is *shoalv1.Service) *shoalv1.Service {
 // canaryChanges returns how the file changes the settings of a service's active canary.
 func (s *Service) canaryChanges(is *shoalv1.Service) (fields []string) {
 	c := client.ActiveCanary(is)
+	if s.Canary == nil && c.GetByFile() {
+		return []string{"canary: ends"}
+	}
 	if c == nil || s.Canary == nil {
 		return nil
 	}
@@ -58,9 +61,15 @@ func (s *Service) canaryChanges(is *shoalv1.Service) (fields []string) {
 }
 
 // canary returns what the updates of a service ask of its canary; nil: nothing.
-func (v *servicePlan) canary() *shoalv1.CanaryRequest {
+func (v *servicePlan) canary() *shoalv1.CanaryRequest { return v.canaryOf(v.is) }
+
+// canaryOf is canary for the service as it is now. A file without the keys ends the canary that a file has begun.
+func (v *servicePlan) canaryOf(is *shoalv1.Service) *shoalv1.CanaryRequest {
 	if v.file == nil {
 		return nil
+	}
+	if v.file.Canary == nil && client.ActiveCanary(is).GetByFile() {
+		return &shoalv1.CanaryRequest{End: true}
 	}
 	return api.CanaryRequest(v.file.Canary)
 }

@@ -296,6 +296,7 @@ func (p *Plan) dependencies() error {
 			v.needs = append(v.needs, rollout.Need{Service: d.Service, Condition: conditions[d.Condition], Optional: d.Optional})
 		}
 	}
+	p.awaitAuth()
 	return errors.Join(errs...)
 }
 

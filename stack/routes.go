@@ -1,12 +1,17 @@
 package stack
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/routeopt"
+	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
+	"github.com/shoalnet/shoal/stack/internal/rollout"
 )
 
 // routesKey is the key of a service that lists its routes, in the form of --route.
@@ -28,30 +33,95 @@ func setRoutes(in ownSource, out *spec.ServiceSpec) (err error) {
 		items = []any{v}
 	}
 	for _, item := range items {
-		text, ok := item.(string)
-		if !ok {
-			return wrong(routesKey, "%v is not a route: use a list of texts, like [shop.example.com:8000]", item)
+		text, err := routeText(item)
+		if err != nil {
+			return wrong(routesKey, "%w", err)
 		}
 		r, err := spec.ParseRoute(text)
+		if err == nil {
+			err = in.scopeSecrets(&r)
+		}
 		if err != nil {
 			return wrongItem(routesKey, text, "%w", err)
-		}
-		if r.Secret != "" {
-			secret, ok := in.file.Project.Secrets[r.Secret]
-			if !ok {
-				return wrongItem(routesKey, text, "secret %s is not defined: add it under the top-level secrets", r.Secret)
-			}
-			r.Secret = scoped(in.stack, r.Secret, secret.Name, bool(secret.External))
 		}
 		out.Routes = append(out.Routes, r)
 	}
 	return nil
 }
 
-// isCertificate reports whether a route of the plan has its certificate in a secret. The managers check its data.
+// routeText returns an item of routesKey in the form of --route. A map has the key route, and a key for each option.
+func routeText(item any) (string, error) {
+	if text, ok := item.(string); ok {
+		return text, nil
+	}
+	keys, _ := item.(map[string]any)
+	text, ok := keys["route"].(string)
+	if !ok {
+		return "", fmt.Errorf("%v is not a route: use a list of texts, like [shop.example.com:8000], or of maps with "+
+			"the key route", item)
+	}
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		values, isList := keys[key].([]any)
+		if !isList {
+			values = []any{keys[key]}
+		}
+		for _, v := range values {
+			_, nested := v.(map[string]any)
+			switch value := fmt.Sprint(v); { // a variable gives true and false as texts
+			case nested || v == nil || value == "":
+				return "", fmt.Errorf("route %s: option %s needs a text, a number, true or a list of texts: quote a header, "+
+					`like "X-Frame-Options: DENY"`, text, key)
+			case key == "route" || value == "false" && routeopt.Switch(key):
+			case value == "true":
+				text += "," + key
+			default:
+				text += "," + routeopt.Item{Key: key, Value: value}.String()
+			}
+		}
+	}
+	return text, nil
+}
+
+// scopeSecrets gives a route's secrets their names in the cluster.
+func (in ownSource) scopeSecrets(r *spec.Route) error {
+	o := routing.Options(*r)
+	for _, name := range []*string{&r.Secret, &o.BasicAuth} {
+		if *name == "" {
+			continue
+		}
+		secret, ok := in.file.Project.Secrets[*name]
+		if !ok {
+			return fmt.Errorf("secret %s is not defined: add it under the top-level secrets", *name)
+		}
+		*name = scoped(in.stack, *name, secret.Name, bool(secret.External))
+	}
+	r.Options = o.String()
+	return nil
+}
+
+// awaitAuth has each service wait for the auth service that the same file has for its routes.
+func (p *Plan) awaitAuth() {
+	owners := map[string]string{} // by host
+	for _, v := range p.order {
+		for _, r := range v.want.Routes {
+			owners[r.Host] = v.name
+		}
+	}
+	for _, v := range p.order {
+		for _, r := range v.want.Routes {
+			host, _ := routing.Options(r).AuthRoute()
+			need := rollout.Need{Service: owners[host], Condition: rollout.Started, Optional: true}
+			if need.Service != "" && !slices.Contains(v.needs, need) && !p.reaches(need, v.name, map[string]bool{}) {
+				v.needs = append(v.needs, need)
+			}
+		}
+	}
+}
+
+// isCertificate reports whether a route of the plan has its certificate or its users in a secret. The managers check its data.
 func (p *Plan) isCertificate(b *shoalv1.Blob) bool {
 	return b.Kind == string(spec.KindSecret) && slices.ContainsFunc(p.order, func(v *servicePlan) bool {
-		return slices.ContainsFunc(v.want.Routes, func(r spec.Route) bool { return r.Secret == b.Name })
+		return slices.ContainsFunc(v.want.Routes, func(r spec.Route) bool { return slices.Contains(r.Secrets(), b.Name) })
 	})
 }
 
@@ -90,7 +160,8 @@ func (p *Plan) takeRoutes(v *servicePlan, givenUp map[string]string, held map[ui
 		}
 	}
 	for _, h := range slices.Concat(held[spec.HTTPPort], held[spec.HTTPSPort]) {
-		if h.service != v.name && h.port.TakenByRoutes() && p.pruned[h.service] == nil && p.givesUp(h) {
+		occupies := func(r spec.Route) bool { return r.Occupies(h.port) }
+		if h.service != v.name && slices.ContainsFunc(v.want.Routes, occupies) && p.pruned[h.service] == nil && p.givesUp(h) {
 			v.take(portMove{holder: h.service, port: h.port})
 		}
 	}
@@ -98,4 +169,15 @@ func (p *Plan) takeRoutes(v *servicePlan, givenUp map[string]string, held map[ui
 
 func movesRoute(moves []portMove, r spec.Route) bool {
 	return slices.ContainsFunc(moves, func(m portMove) bool { return m.route == r.Name() })
+}
+
+// lent returns the routes that a service keeps until the services that are to get them run.
+func (p *Plan) lent(is *shoalv1.Service) (routes []spec.Route) {
+	for _, r := range is.GetSpec().GetRoutes() {
+		move := portMove{holder: is.Spec.Name, route: api.ToRoute(r).Name()}
+		if slices.ContainsFunc(p.order, func(v *servicePlan) bool { return slices.Contains(v.takes, move) }) {
+			routes = append(routes, api.ToRoute(r))
+		}
+	}
+	return routes
 }

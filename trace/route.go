@@ -3,9 +3,12 @@ package trace
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -46,14 +49,15 @@ func parseURL(text string) (request, error) {
 func (q request) match(routes []*shoalv1.RouteInfo) (*shoalv1.RouteInfo, error) {
 	hosts := routing.Hosts[shoalv1.RouteInfo]{}
 	for _, info := range routes {
-		hosts.Add(info.GetRoute().GetHost(), info.GetRoute().GetPath(), info)
+		r := api.ToRoute(info.GetRoute())
+		hosts.Add(r.Host, r.Path, routing.Options(r).Match, info)
 	}
 	return hosts.Find(q.host, q.path)
 }
 
 // certificate returns the certificate that the proxy presents for the host, and the host that it belongs to.
 func (q request) certificate(routes []*shoalv1.RouteInfo) (string, *shoalv1.CertificateInfo) {
-	for _, want := range []string{q.host, routing.WildcardOf(q.host)} {
+	for _, want := range []string{q.host, routing.WildcardOf(q.host), routing.AnyHost} {
 		for host, info := range client.Certificates(routes) {
 			if host == want {
 				return host, info
@@ -77,15 +81,19 @@ func (c Cluster) toRoute(ctx context.Context, res Result, src end) (*Result, err
 	if err != nil {
 		return res.no("use a path without them", "the proxy answers 400: %s", err), nil
 	}
-	if route == nil {
+	options := routing.Options(api.ToRoute(route.GetRoute()))
+	if route == nil || options.Internal {
 		return res.no("see 'shoal route ls'", "no route matches %s%s", q.host, q.path), nil
 	}
 	ports := []uint16{q.port}
-	if q.port == spec.HTTPPort && !route.GetRoute().GetHttp() {
+	if q.port == spec.HTTPPort && options.HTTPPort != 0 {
+		route = proto.CloneOf(route)
+		route.Route.Port = uint32(options.HTTPPort)
+	} else if q.port == spec.HTTPPort && !route.GetRoute().GetHttp() {
 		ports = append(ports, spec.HTTPSPort) // after the redirect
 	}
 	var warning, hint string
-	if slices.Contains(ports, spec.HTTPSPort) {
+	if slices.Contains(ports, spec.HTTPSPort) && !options.Passthrough {
 		host, info := q.certificate(list.GetRoutes())
 		if info == nil {
 			return res.no("use http://", "%s has no certificate, because its routes have no TLS", host), nil
@@ -96,7 +104,7 @@ func (c Cluster) toRoute(ctx context.Context, res Result, src end) (*Result, err
 		}
 	}
 	worst := res.no("see 'shoal route config'", "refused: no ready node runs the proxy")
-	for i, entry := range c.entries(list.GetNodes()) {
+	for i, entry := range c.entries(list.GetNodes(), options.Addresses) {
 		r, err := c.byEntry(ctx, res, src, entry, ports, route)
 		if err != nil || !r.Reaches {
 			return r, err
@@ -121,14 +129,15 @@ type entry struct {
 }
 
 // entries returns the floating addresses that the proxy's nodes hold, or else these nodes. The hosts' DNS records
-// aren't known.
-func (c Cluster) entries(proxies []string) (out []entry) {
+// aren't known. A route that is bound to some addresses has only those.
+func (c Cluster) entries(proxies, bound []string) (out []entry) {
 	for _, a := range c.Addresses {
-		if n := c.holder(a); n != nil && slices.Contains(proxies, n.GetName()) {
+		n := c.holder(a)
+		if n != nil && slices.Contains(proxies, n.GetName()) && (bound == nil || slices.Contains(bound, a.GetName())) {
 			out = append(out, entry{a.GetName(), n})
 		}
 	}
-	if out == nil {
+	if out == nil && bound == nil {
 		for _, n := range c.Nodes {
 			if slices.Contains(proxies, n.GetName()) {
 				out = append(out, entry{n.GetName(), n})
@@ -157,6 +166,15 @@ func (c Cluster) byEntry(
 	node, name := e.node.GetName(), api.ToRoute(route.GetRoute()).URL()
 	first.Steps = append(first.Steps, Step{Node: node, Where: "host", At: "proxy",
 		Text: fmt.Sprintf("route %s leads to service %s", name, route.GetService())})
+	o := routing.Options(api.ToRoute(route.GetRoute()))
+	if from, err := netip.ParseAddr(first.source); err == nil && len(o.Allow) > 0 && !from.IsLoopback() &&
+		!slices.ContainsFunc(o.Allow, func(p netip.Prefix) bool { return p.Contains(from) }) {
+		return res.no("add it to the route's option allow", "the proxy answers 403: route %s doesn't allow %s", name, from), nil
+	}
+	if o.Redirects() {
+		res.Reaches, res.Verdict = true, fmt.Sprintf("the proxy redirects to %s (by %s, route %s)", o.Redirect+o.RedirectTo, e.name, name)
+		return &res, nil
+	}
 	tasks := c.running(route.GetServiceId())
 	for _, t := range tasks[:min(len(tasks), maxPaths)] {
 		req := &shoalv1.TraceRequest{Protocol: spec.TCP, Src: first.source, SrcPort: 40000, Replica: t.GetId(),

@@ -20,7 +20,7 @@ type ChangeAddress struct {
 	Version uint64 `json:"version,omitempty" level:"11"` // refuse with ErrConflict if it is another; 0: any
 
 	Create *spec.Address `json:"create,omitempty" level:"11"`
-	// Update has the new labels, constraints, interface and way to announce.
+	// Update has the new labels, constraints, interface, way to announce and time of a failover.
 	Update *spec.Address `json:"update,omitempty" level:"11"`
 	MoveTo string        `json:"move_to,omitempty" level:"11"` // a node
 	Remove bool          `json:"remove,omitempty" level:"11"`
@@ -90,7 +90,7 @@ func (s *State) createAddress(a spec.Address) Result {
 	if err := a.Validate(); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
-	if err := cmp.Or(s.checkID("address", a.ID), s.checkNewAddress(a)); err != nil {
+	if err := cmp.Or(s.checkID("address", a.ID), s.checkNewAddress(a), checkFailover(s.order, a)); err != nil {
 		return Result{Err: err}
 	}
 	for _, ip := range a.Addrs {
@@ -142,15 +142,25 @@ func (s *State) updateAddress(a, next spec.Address) Result {
 	}
 	allowed := s.allowsNode(a)
 	a.Labels, a.Constraints, a.Interface = next.Labels, next.Constraints, next.Interface
-	a.Announce = cmp.Or(next.Announce, spec.AnnounceARP)
+	a.Announce, a.FailoverAfter = cmp.Or(next.Announce, spec.AnnounceARP), next.FailoverAfter
 	if err := a.Validate(); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
+	}
+	if err := checkFailover(s.order, a); err != nil {
+		return Result{Err: err}
 	}
 	if allowed && !s.allowsNode(a) {
 		return Result{Err: failf(ErrInvalid, "address %s: no node that is up and not drained meets %s, so nobody would "+
 			"hold it: correct the constraints, or label a node first", a.Name, strings.Join(a.Constraints, " and "))}
 	}
 	return s.putAddress(a, "update")
+}
+
+func checkFailover(nodes []*node, a spec.Address) error {
+	if a.FailoverAfter == 0 {
+		return nil
+	}
+	return allNodesKnow(nodes, "the time of a failover")
 }
 
 // allowsNode reports whether a node that is up may hold an address.
@@ -185,7 +195,7 @@ func (s *State) removeAddress(a spec.Address) Result {
 		if len(users) > 1 {
 			who += fmt.Sprintf(" and %d more", len(users)-1)
 		}
-		return Result{Err: failf(ErrInUse, "address %s is in use by %s: remove the ports and the egress that name it first",
+		return Result{Err: failf(ErrInUse, "address %s is in use by %s: remove the ports, routes and egress that name it first",
 			a.Name, who)}
 	}
 	s.addresses = slices.DeleteFunc(slices.Clone(s.addresses), func(o spec.Address) bool { return o.ID == a.ID })

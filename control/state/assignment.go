@@ -83,7 +83,7 @@ func (s *State) assignment(nodeID string, since, nodesSince uint64, had map[stri
 		return Delta{}, &NotFoundError{"node", nodeID}
 	}
 	a := Delta{Assignment: Assignment{Index: s.AssignmentIndex(nodeID), Cluster: *s.cluster, Trust: s.trust.clone(), Level: s.level}, Since: since}
-	a.Proxy, a.Addresses = s.proxy.Proxy, s.addresses
+	a.Proxy, a.Addresses = s.routing.proxyOn(n, s.proxy.Proxy), s.addresses
 	for _, id := range slices.Sorted(maps.Keys(n.tasks)) {
 		if t := n.tasks[id]; since == 0 || max(t.Version, t.heard) > since {
 			a.Tasks = append(a.Tasks, t.Task)

@@ -168,7 +168,7 @@ func (s *State) replaceBlob(c *ReplaceBlob) Result {
 	b.Superseded, b.Created, b.Version = false, is.Created, s.index
 	s.blobs[old.ID] = &old
 	s.blobs[b.ID] = &b
-	for _, name := range s.hostsOfBlob(&b) {
+	for _, name := range s.routing.hostsOf(&b) {
 		s.hostChanged(name)
 	}
 	s.event(string(b.Kind), "update", b.ID, b.Name)
@@ -248,9 +248,8 @@ func (s *State) removeBlob(c *RemoveBlob) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	if hosts := s.hostsOfBlob(b); len(hosts) > 0 {
-		return Result{Err: failf(ErrInUse, "secret %s is in use as the certificate of %s: change the routes first",
-			b.Name, list("host", hosts))}
+	if use := s.routing.use(b, s.proxy); use != "" {
+		return Result{Err: failf(ErrInUse, "secret %s is in use %s first", b.Name, use)}
 	}
 	goes := func(o *spec.Blob) bool {
 		return o == b || o != nil && !b.Superseded && o.Kind == b.Kind && o.Name == b.Name

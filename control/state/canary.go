@@ -105,7 +105,9 @@ func (s *State) change(v *service, next spec.ServiceSpec, c *UpdateService) erro
 	if err := c.Canary.Validate(); err != nil {
 		return failf(ErrInvalid, "service %s: canary: %w", sp.Name, err)
 	}
-	switch {
+	switch byFile := c.Canary.IfNeeded && s.rules >= spec.LevelRouteOptions; {
+	case c.Canary.End, byFile && v.Canary.Active() && s.sameTemplate(v.Spec, sp):
+		return s.replaceCanary(v, sp, c.Now)
 	case !s.sameTemplate(v.Spec, sp):
 		return s.setCanary(v, sp, c)
 	case v.Canary.Active():
@@ -116,6 +118,34 @@ func (s *State) change(v *service, next spec.ServiceSpec, c *UpdateService) erro
 	}
 	return failf(ErrInvalid, "service %s has no canary, and the update has no new version for one: "+
 		"also change the image, the command or the environment", sp.Name)
+}
+
+// replaceCanary ends a canary with an ordinary update. The canary's replicas stay if they have the update's version.
+func (s *State) replaceCanary(v *service, sp spec.ServiceSpec, now int64) error {
+	const byFile = " by its stack file"
+	c := v.Canary
+	if !c.Active() {
+		return s.respec(v, sp, now)
+	}
+	if s.sameTemplate(*c.Spec, sp) {
+		next := *c
+		next.Spec, v.Canary = &sp, &next
+		err := s.promote(v, byFile, now)
+		if err != nil {
+			v.Canary = c
+		}
+		return err
+	}
+	// Only the update can fail, so it comes first. The rollback then keeps what the update has set for itself.
+	if err := s.respec(v, sp, now); err != nil {
+		return err
+	}
+	previous, rev := v.Previous, v.prevRev
+	if s.dropCanary(v, byFile, now); s.Stale(v.ID) > 0 {
+		v.Previous, v.prevRev = previous, rev
+		v.Update = &spec.UpdateStatus{State: spec.Updating, StartedAt: now, Since: s.since(), Message: "update in progress"}
+	}
+	return nil
 }
 
 // changeBoth makes an ordinary update during a canary. It refuses one that would replace tasks.
@@ -148,7 +178,8 @@ func (s *State) setCanary(v *service, sp spec.ServiceSpec, cmd *UpdateService) e
 	}
 	fresh := c.Spec == nil || !s.sameTemplate(*c.Spec, sp)
 	old := withVersion(sp, v.Spec)
-	if err := s.checkCanary(v, old, sp, fresh); err != nil {
+	byFile := cmd.Canary.IfNeeded && s.rules >= spec.LevelRouteOptions
+	if err := s.checkCanary(v, old, sp, fresh, byFile); err != nil {
 		return failf(ErrInvalid, "service %s can't have this canary: %w", sp.Name, err)
 	}
 	if err := s.checkServiceNames(sp, v.Spec); err != nil {
@@ -174,7 +205,7 @@ func (s *State) setCanary(v *service, sp spec.ServiceSpec, cmd *UpdateService) e
 		c.Tag = s.newTag(v)
 	}
 	if fresh {
-		c.Revision = s.index
+		c.Revision, c.ByFile = s.index, byFile
 	}
 	if fresh || c.Auto != auto {
 		c.Round, c.Progress, c.Message = s.index, spec.CanaryProgress{}, ""
@@ -189,13 +220,15 @@ func (s *State) setCanary(v *service, sp spec.ServiceSpec, cmd *UpdateService) e
 }
 
 // checkCanary reports why a service can't have two versions with these specs. fresh is set for a new version.
-func (s *State) checkCanary(v *service, old, sp spec.ServiceSpec, fresh bool) error {
+// A stack file can change what both versions share, because its former text undoes that.
+func (s *State) checkCanary(v *service, old, sp spec.ServiceSpec, fresh, byFile bool) error {
 	if err := cmp.Or(old.ValidateCanary(), sp.ValidateCanary()); err != nil || !fresh {
 		return err
 	}
 	var shared, behind []string
 	for _, f := range changedFields(v.Spec, old) {
-		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "replicas" {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if name != "replicas" && (!byFile || name == "networks" || name == "endpoint_mode") {
 			shared = append(shared, name)
 		}
 	}

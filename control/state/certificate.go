@@ -15,7 +15,7 @@ type certificates struct {
 	env       certificatesEnv
 	hosts     map[string]*HostCertificate // which are replaced, never changed
 	authority *spec.Certificate           // the cluster's CA for routes; nil: none was needed yet
-	files     map[string][]byte           // the ACME accounts, by certmagic's keys
+	files     map[string][]byte           // the ACME accounts
 }
 
 // certificatesEnv is all that the certificates use of the rest of the state.
@@ -43,7 +43,16 @@ type HostCertificate struct {
 	// Renew is set if a user has asked for a new certificate.
 	Renew bool `json:"renew,omitempty" level:"11"`
 	// Unused is since when no route needs it, in Unix milliseconds; 0: one does, or the leader hasn't noticed.
-	Unused int64 `json:"unused,omitempty" level:"11"`
+	Unused int64  `json:"unused,omitempty" level:"11"`
+	Order  *Order `json:"order,omitempty" level:"17"` // nil: none is open
+}
+
+// Order is an order that the CA may have issued a certificate for. A leader finishes it instead of making another.
+type Order struct {
+	Issuer string `json:"issuer,omitempty" level:"17"`
+	URL    string `json:"url,omitempty" level:"17"`    // empty in a change: the order is given up
+	Key    []byte `json:"key,omitempty" level:"17"`    // PEM
+	Placed int64  `json:"placed,omitempty" level:"17"` // Unix milliseconds
 }
 
 // Issued is a certificate with its key, which are always stored together.
@@ -60,11 +69,12 @@ type Failed struct {
 	Issuer  string `json:"issuer,omitempty" level:"11"`
 	Message string `json:"message,omitempty" level:"11"` // of the last one
 	Count   int    `json:"count,omitempty" level:"11"`
+	Outages int    `json:"outages,omitempty" level:"17"` // those of Count that the CA doesn't hold against the host
 	Retry   int64  `json:"retry,omitempty" level:"11"`   // when to order again, in Unix milliseconds
 	Limited bool   `json:"limited,omitempty" level:"11"` // the CA has asked to wait until then
 }
 
-// ACMEFile is one item of certmagic's storage.
+// ACMEFile is the key or the registration of an ACME account.
 type ACMEFile struct {
 	Key   string `json:"key,omitempty" level:"11"`
 	Value []byte `json:"value,omitempty" level:"11"` // empty: it is deleted
@@ -83,6 +93,7 @@ type CertificateChange struct {
 	Issued  *Issued `json:"issued,omitempty" level:"11"`
 	Failure *Failed `json:"failure,omitempty" level:"11"`
 	Renew   bool    `json:"renew,omitempty" level:"11"`
+	Order   *Order  `json:"order,omitempty" level:"17"`
 	// Unused and Remove are skipped if a route needs the certificate again.
 	Unused int64 `json:"unused,omitempty" level:"11"`
 	Remove bool  `json:"remove,omitempty" level:"11"`
@@ -91,9 +102,10 @@ type CertificateChange struct {
 // Host is what a host name needs for TLS, and what the managers have for it.
 type Host struct {
 	HostCertificate
-	Secure bool   // it has a route with TLS
-	Secret string // as in spec.Route
-	Issuer string // as in spec.Route
+	Secure    bool   // it has a route with TLS
+	Secret    string // as in spec.Route
+	Issuer    string // as in spec.Route
+	Challenge string // as in spec.Route
 }
 
 // Managed reports whether the managers have to get the host's certificate.
@@ -107,6 +119,7 @@ func (s *State) Host(name string) Host {
 	}
 	if h := s.routing.hosts[name]; h != nil {
 		out.Secure, out.Secret, out.Issuer = h.secure > 0, h.source.Secret, h.source.Issuer
+		out.Challenge = h.source.Challenge
 	}
 	return out
 }
@@ -114,7 +127,7 @@ func (s *State) Host(name string) Host {
 // RouteAuthority returns the cluster's CA for routes with its key, or nil if it has none yet.
 func (s *State) RouteAuthority() *spec.Certificate { return s.certificates.authority }
 
-// ACMEFiles returns certmagic's storage, whose values must not be changed.
+// ACMEFiles returns the files of the ACME accounts, whose values must not be changed.
 func (s *State) ACMEFiles() map[string][]byte { return maps.Clone(s.certificates.files) }
 
 func (cs *certificates) change(c *ChangeCertificates) Result {
@@ -138,12 +151,16 @@ func (cs *certificates) changeHost(c CertificateChange) {
 		if h.Issued != nil {
 			action = "renew"
 		}
-		h.Issued, h.Failure, h.Renew = c.Issued, nil, false
+		h.Issued, h.Failure, h.Renew, h.Order = c.Issued, nil, false, nil
 		cs.env.event("certificate", action, c.Host, c.Host, "issuer", c.Issued.Issuer, "expires", instant(c.Issued.Expires))
 	case c.Failure != nil:
 		h.Failure = c.Failure
 		cs.env.event("certificate", "fail", c.Host, c.Host, "issuer", c.Failure.Issuer, "message", c.Failure.Message,
 			"attempts", strconv.Itoa(c.Failure.Count), "retry", instant(c.Failure.Retry))
+	case c.Order != nil:
+		if h.Order = c.Order; c.Order.URL == "" {
+			h.Order = nil
+		}
 	case c.Renew:
 		h.Renew, h.Failure = true, h.Failure.binding()
 	case h.Managed():
@@ -177,7 +194,7 @@ func (cs *certificates) resume(h Host) {
 }
 
 func (cs *certificates) put(c HostCertificate) {
-	if cs.hosts[c.Host] = &c; c.Issued == nil && c.Failure == nil {
+	if cs.hosts[c.Host] = &c; c.Issued == nil && c.Failure == nil && c.Order == nil {
 		delete(cs.hosts, c.Host)
 	}
 }

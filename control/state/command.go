@@ -172,6 +172,8 @@ type UpdateService struct {
 	// Canary makes Spec the spec of the service's canary. Promote, instead of all else, finishes that update.
 	Canary  *spec.CanaryRequest `json:"canary,omitempty" level:"11"`
 	Promote bool                `json:"promote,omitempty" level:"11"`
+	// RoutesFrom are services that lose the routes of Spec in the same step. The pointer keeps the type comparable.
+	RoutesFrom *[]string `json:"routes_from,omitempty" level:"17"`
 }
 
 // RemoveService removes a service at once for readers; its VIPs stay reserved

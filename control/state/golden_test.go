@@ -243,6 +243,10 @@ func everyKind(c *cluster) {
 		c.cut(c.sorted()[0], false)
 		c.mend(c.sorted()[0])
 	}
+	if c.level >= 16 {
+		private := []Private{{Name: spec.PrivateName{Network: "nosuch", Name: "pool"}}}
+		c.must(Command{UpdateService: &UpdateService{Ref: "pool", Rebalance: true}}.Hiding(private))
+	}
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {

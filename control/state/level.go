@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 16
+const Level = 17
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -45,6 +45,8 @@ var Levels = []string{
 		"published ports have a network for each IP version",
 	16: "short names mean a task's own stack first; quotas, patterns of stacks and credentials; autolock can be changed; " +
 		"nodes join with their own containers",
+	17: "options of routes; trusted proxies; DNS challenges; orders that outlast a leader; routes that move in one step; " +
+		"stack files end canaries; the time of a failover",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.

@@ -94,9 +94,14 @@ func (s *State) portOwner(p spec.Port, self string, own []spec.Port) error {
 	if slices.ContainsFunc(own, func(q spec.Port) bool { return s.clash(p, q) }) {
 		return publishedBy(p, "itself")
 	}
-	if owner := s.routeOwner(p, self); owner != "" {
+	if owner := s.routing.owner(p, floatingOf(s.addresses, p), self, s.services); owner != "" {
 		return reservedAs(p, owner)
 	}
+	return s.publisher(p, self)
+}
+
+// publisher is portOwner without the routes and the service's own ports.
+func (s *State) publisher(p spec.Port, self string) error {
 	// A node that comes later with such a port is no reason to refuse every
 	// change of a service that has it: that node says that the port is held.
 	if v := s.services[self]; v == nil || !slices.ContainsFunc(v.Ports, p.Clashes) {

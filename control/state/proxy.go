@@ -1,6 +1,10 @@
 package state
 
-import "github.com/shoalnet/shoal/spec"
+import (
+	"slices"
+
+	"github.com/shoalnet/shoal/spec"
+)
 
 // ProxySettings are the cluster's settings for routes.
 type ProxySettings struct {
@@ -30,7 +34,16 @@ func (s *State) ProxyNodes() []spec.Node {
 // RunsProxy reports whether a node is one of ProxyNodes.
 func (s *State) RunsProxy(nodeID string) bool {
 	n := s.nodes[nodeID]
-	return n != nil && !n.expelled && s.proxy.Proxy.RunsOn(n.Node)
+	return n != nil && !n.expelled && s.routing.proxyOn(n, s.proxy.Proxy).RunsOn(n.Node)
+}
+
+// proxyOn returns the proxy's settings as a node gets them. A node that was downgraded would serve routes without the
+// protection of their options, so it gets a constraint that it doesn't meet.
+func (x *routing) proxyOn(n *node, p spec.Proxy) spec.Proxy {
+	if n.Level < spec.LevelRouteOptions && x.options > 0 {
+		p.Constraints = append(slices.Clip(p.Constraints), "node.id!="+n.ID)
+	}
+	return p
 }
 
 func (s *State) updateProxy(c *UpdateProxy) Result {
@@ -39,6 +52,16 @@ func (s *State) updateProxy(c *UpdateProxy) Result {
 	}
 	if err := c.Settings.Proxy.Validate(); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
+	}
+	if len(c.Settings.Proxy.Trusted) > 0 {
+		if err := allNodesKnow(s.order, "trusted proxies"); err != nil {
+			return Result{Err: err}
+		}
+	}
+	for _, name := range []string{c.Settings.Issuer.DNSSecret, c.Settings.Issuer.EABSecret} {
+		if _, ok := s.SecretData(name); !ok && name != "" {
+			return Result{Err: &NotFoundError{"secret", name}}
+		}
 	}
 	otherIssuer := c.Settings.Issuer != s.proxy.Issuer
 	s.proxy, s.changed = c.Settings, s.index

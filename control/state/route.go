@@ -1,10 +1,12 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 
+	routeoptions "github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -12,6 +14,9 @@ import (
 type routing struct {
 	hosts   map[string]*host
 	secrets map[string]map[string]bool // hosts, by the name of the secret with their certificate
+	logins  map[string]map[string]int  // routes with basic auth, by the name of its secret and by host
+	bound   map[string]int             // routes by the name of their floating address; "": those at all addresses
+	options int                        // routes that have some
 	changes []hostChange               // the newest, oldest first
 	from    uint64                     // changes has all after this index
 }
@@ -19,9 +24,11 @@ type routing struct {
 // host is a name that has routes.
 type host struct {
 	paths   map[string]*service
-	secure  int        // routes with TLS
-	sourced int        // routes that choose the certificate
-	source  spec.Route // one of these
+	passed  bool           // its only route has passthrough
+	logins  map[string]int // routes by the secret of their basic auth
+	secure  int            // routes with TLS
+	sourced int            // routes that choose the certificate
+	source  spec.Route     // one of these
 }
 
 // hostChange says that a host's certificate, or its need for one, may have changed at an index.
@@ -34,7 +41,8 @@ type hostChange struct {
 const maxHostChanges = 4096
 
 func newRouting() routing {
-	return routing{hosts: map[string]*host{}, secrets: map[string]map[string]bool{}}
+	return routing{hosts: map[string]*host{}, secrets: map[string]map[string]bool{},
+		logins: map[string]map[string]int{}, bound: map[string]int{}}
 }
 
 func (x *routing) add(v *service, routes []spec.Route) {
@@ -44,9 +52,8 @@ func (x *routing) add(v *service, routes []spec.Route) {
 			h = &host{paths: map[string]*service{}}
 			x.hosts[r.Host] = h
 		}
-		if h.paths[r.Path] = v; !r.HTTP {
-			h.secure++
-		}
+		h.paths[r.Path] = v
+		x.count(h, r, 1)
 		if r.Source() != "" {
 			h.source, h.sourced = r, h.sourced+1
 		}
@@ -59,16 +66,48 @@ func (x *routing) add(v *service, routes []spec.Route) {
 	}
 }
 
+// count adds a route to the counts of its needs, or subtracts it.
+func (x *routing) count(h *host, r spec.Route, n int) {
+	add := func(counts map[string]int, key string) {
+		if counts[key] += n; counts[key] == 0 {
+			delete(counts, key)
+		}
+	}
+	if r.Options != "" {
+		x.options += n
+	}
+	o := routeoptions.Options(r)
+	if h.passed = o.Passthrough && n > 0; !r.HTTP && !o.Passthrough {
+		h.secure += n
+	}
+	for _, name := range o.Addresses {
+		add(x.bound, name)
+	}
+	if len(o.Addresses) == 0 && !o.Internal {
+		add(x.bound, "")
+	}
+	if o.BasicAuth == "" {
+		return
+	}
+	if h.logins == nil {
+		h.logins = map[string]int{}
+	}
+	if x.logins[o.BasicAuth] == nil {
+		x.logins[o.BasicAuth] = map[string]int{}
+	}
+	add(h.logins, o.BasicAuth)
+	if add(x.logins[o.BasicAuth], r.Host); len(x.logins[o.BasicAuth]) == 0 {
+		delete(x.logins, o.BasicAuth)
+	}
+}
+
 func (x *routing) remove(routes []spec.Route) {
 	for _, r := range routes {
 		h := x.hosts[r.Host]
 		if delete(h.paths, r.Path); len(h.paths) == 0 {
 			delete(x.hosts, r.Host)
 		}
-		if !r.HTTP {
-			h.secure--
-		}
-		if r.Source() == "" {
+		if x.count(h, r, -1); r.Source() == "" {
 			continue
 		}
 		if h.sourced--; h.sourced == 0 {
@@ -89,6 +128,9 @@ func (x *routing) conflict(routes []spec.Route) error {
 		case h.paths[r.Path] != nil:
 			return failf(ErrInUse, "route %s belongs to service %s: use another host or path, or remove it there with "+
 				"'shoal svc update --route-rm %[1]s %[2]s'", r.Name(), h.paths[r.Path].Spec.Name)
+		case h.passed || routeoptions.Options(r).Passthrough:
+			return failf(ErrInUse, "host %s has a route in another service, and a route with passthrough takes all paths "+
+				"of its host: remove one of them", r.Host)
 		case h.sourced > 0 && r.Source() != "" && r.Source() != h.source.Source():
 			return failf(ErrInUse, "host %s has %s in another service, and a host has one certificate: leave out %s",
 				r.Host, h.source.Source(), r.Source())
@@ -121,17 +163,17 @@ func (s *State) checkRoutes(id string, sp spec.ServiceSpec) error {
 	if slices.Equal(old, sp.Routes) {
 		return nil
 	}
-	if len(s.routing.hosts) == 0 { // otherwise nothing else has these ports
-		if err := s.checkProxyPorts(id); err != nil {
-			return fmt.Errorf("service %s: %w", sp.Name, err)
-		}
+	if err := cmp.Or(s.checkProxyPorts(id, sp.Routes), checkRouteLevel(s.order, sp.Routes)); err != nil {
+		return fmt.Errorf("service %s: %w", sp.Name, err)
 	}
 	for _, r := range sp.Routes {
-		if r.Secret == "" || s.routing.secrets[r.Secret] != nil {
-			continue
-		}
-		if _, ok := s.SecretData(r.Secret); !ok {
-			return fmt.Errorf("service %s: route %s: %w", sp.Name, r.Name(), &NotFoundError{"secret", r.Secret})
+		for _, name := range r.Secrets() {
+			if s.routing.secrets[name] != nil || s.routing.logins[name] != nil {
+				continue
+			}
+			if _, ok := s.SecretData(name); !ok {
+				return fmt.Errorf("service %s: route %s: %w", sp.Name, r.Name(), &NotFoundError{"secret", name})
+			}
 		}
 	}
 	s.routing.remove(old)
@@ -142,68 +184,41 @@ func (s *State) checkRoutes(id string, sp spec.ServiceSpec) error {
 	return nil
 }
 
-// checkProxyPorts returns what keeps the proxy from its ports, except for the service self.
-func (s *State) checkProxyPorts(self string) error {
-	for _, number := range []uint16{spec.HTTPPort, spec.HTTPSPort} {
-		p := spec.Port{Published: number, Protocol: spec.TCP, Mode: spec.PortIngress}
-		if owner := s.portOwner(p, self, nil); owner != nil {
-			return failf(ErrInUse, "routes need port %d/tcp, which is %w: free that port first", number, owner)
-		}
-	}
-	return nil
-}
-
-// routeOwner describes the routes that need a port, except for those of the service self, or returns "".
-func (s *State) routeOwner(p spec.Port, self string) string {
-	if !p.TakenByRoutes() {
-		return ""
-	}
-	var first *service
-	for _, h := range s.routing.hosts {
-		for _, v := range h.paths {
-			if v.ID != self && (first == nil || v.Spec.Name < first.Spec.Name) {
-				first = v
-			}
-		}
-	}
-	if first == nil {
-		return ""
-	}
-	return "used by the routes of service " + first.Spec.Name
-}
-
 // reroute replaces a service's routes in the index.
 func (s *State) reroute(v *service, old, routes []spec.Route) {
 	if slices.Equal(old, routes) {
 		return
 	}
-	before := map[string]Host{}
+	before, logins := map[string]Host{}, map[string][]string{}
 	for _, r := range slices.Concat(old, routes) {
-		before[r.Host] = s.Host(r.Host)
+		before[r.Host], logins[r.Host] = s.Host(r.Host), s.Logins().Of(r.Host)
 	}
 	s.routing.remove(old)
 	s.routing.add(v, routes)
 	s.changed = s.index
 	for _, name := range slices.Sorted(maps.Keys(before)) {
 		was, is := before[name], s.Host(name)
-		if was.Secure != is.Secure || was.Secret != is.Secret || was.Issuer != is.Issuer {
+		if was.Secure != is.Secure || was.Secret != is.Secret || was.Issuer != is.Issuer || was.Challenge != is.Challenge {
 			s.certificates.resume(is)
+			s.hostChanged(name)
+		} else if !slices.Equal(logins[name], s.Logins().Of(name)) {
 			s.hostChanged(name)
 		}
 	}
-	s.routeEvents("remove", v, old, routes)
-	s.routeEvents("create", v, routes, old)
+	routeEvents(s, "remove", v, old, routes)
+	routeEvents(s, "create", v, routes, old)
 }
 
 // routeEvents notes an event for each of routes that isn't among except.
-func (s *State) routeEvents(action string, v *service, routes, except []spec.Route) {
+func routeEvents(env partEnv, action string, v *service, routes, except []spec.Route) {
 	skip := make(map[spec.Route]bool, len(except))
 	for _, r := range except {
 		skip[r] = true
 	}
 	for _, r := range routes {
 		if !skip[r] {
-			s.event("route", action, r.Name(), r.Name(), "service", v.Spec.Name, "route", r.String())
+			r.Options = "" // headers may have tokens, and all users see events
+			env.event("route", action, r.Name(), r.Name(), "service", v.Spec.Name, "route", r.String())
 		}
 	}
 }
@@ -263,12 +278,4 @@ func (s *State) SecretData(name string) ([]byte, bool) {
 		}
 	}
 	return nil, false
-}
-
-// hostsOfBlob returns the hosts whose certificate is in a version of a secret or config.
-func (s *State) hostsOfBlob(b *spec.Blob) []string {
-	if b.Kind != spec.KindSecret || b.Superseded {
-		return nil
-	}
-	return s.HostsOfSecret(b.Name)
 }

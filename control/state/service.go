@@ -219,7 +219,7 @@ func (s *State) updateService(c *UpdateService) Result {
 		return Result{Err: failf(ErrInvalid, "service %s: the mode of a service can't be changed: create another", v.Spec.Name)}
 	}
 	before := v.Service
-	if err := s.change(v, next, c); err != nil {
+	if err := (routeMoves{&s.routing, s}).update(v, next, c); err != nil {
 		return Result{Err: err}
 	}
 	if c.Rollback && s.rules >= 2 {

@@ -140,7 +140,7 @@ func sctpListeners() ([]listener, error) {
 
 // observeHolders reports who has wanted ports, and reserves those that nobody
 // has.
-func (d *Dataplane) observeHolders(ports []ingress.Port, have *ingress.State) error {
+func (d *Dataplane) observeHolders(ports []ingress.Port, want ingress.State, have *ingress.State) error {
 	addrs, err := d.reservable(len(ports))
 	if err != nil {
 		return err
@@ -168,9 +168,13 @@ func (d *Dataplane) observeHolders(ports []ingress.Port, have *ingress.State) er
 		}
 		free := true
 		kept := map[netip.Addr]bool{}
+		proxied := func(a netip.Addr) bool {
+			return p.Protocol == spec.TCP && (p.Published == spec.HTTPPort || p.Published == spec.HTTPSPort) &&
+				want.Get(ingress.Kept{Addr: a, Published: p.Published, Protocol: p.Protocol}.Key()) != nil
+		}
 		for _, l := range all[p.Protocol][p.Published] {
 			at, ok := l.takes(p)
-			if !ok || !free || kept[at] {
+			if !ok || !free || kept[at] || proxied(at) {
 				continue
 			}
 			held[l.inode] = true
@@ -182,7 +186,7 @@ func (d *Dataplane) observeHolders(ports []ingress.Port, have *ingress.State) er
 			at = []netip.Addr{p.Addr}
 		}
 		for _, a := range at {
-			if k := (reservation{a, p.Published, p.Protocol}); free && !kept[a] && d.reserve(k) {
+			if k := (reservation{a, p.Published, p.Protocol}); free && !kept[a] && !proxied(a) && d.reserve(k) {
 				wanted[k] = true
 			}
 		}

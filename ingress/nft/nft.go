@@ -152,7 +152,7 @@ func (d *Dataplane) Observe(ctx context.Context, want ingress.State) (ingress.St
 // observeHost reads the host's namespace; here are the objects wanted in it.
 func (d *Dataplane) observeHost(want, here ingress.State, seen *observation) error {
 	have := &seen.live
-	if err := d.observeHolders(d.sorted.ports, have); err != nil {
+	if err := d.observeHolders(d.sorted.ports, want, have); err != nil {
 		return err
 	}
 	if err := d.rereadRoutes(want, seen); err != nil {

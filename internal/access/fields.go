@@ -69,8 +69,11 @@ var specFields = map[protoreflect.Name]map[Field]string{
 		{Free, Discovery}:    "addrs",
 		{Admin, Viewable}:    "iface mac",
 	},
-	"Port":      {{Checked, Discovery}: "published addr floating", {Free, Discovery}: "target protocol mode nat"},
-	"Route":     {{Checked, Viewable}: "host secret", {Free, Viewable}: "path port http issuer"},
+	"Port": {{Checked, Discovery}: "published addr floating", {Free, Discovery}: "target protocol mode nat"},
+	"Route": {
+		{Checked, Viewable}: "host secret challenge", {Checked, Private}: "options",
+		{Free, Viewable}: "path port http issuer",
+	},
 	"BlobRef":   {{Checked, Viewable}: "id name", {Free, Viewable}: "target uid gid mode"},
 	"LogConfig": {{Checked, Viewable}: "address", {Free, Viewable}: "driver size files tag facility format labels env"},
 	"Resources": {

@@ -131,3 +131,18 @@ func Parse(f Frame) (Claim, bool) {
 	}
 	return Claim{}, false
 }
+
+// Asked returns the address that a frame asks for, if it is such a question.
+func Asked(f Frame) (netip.Addr, bool) {
+	b := f.Payload
+	switch {
+	case f.Type == EtherARP && len(b) > 5 && b[4] == 6 && b[5] == 4:
+		var p arp.Packet
+		err := p.UnmarshalBinary(b)
+		return p.TargetIP, err == nil && p.Operation == arp.OperationRequest
+	case f.Type == EtherIPv6 && len(b) >= ipv6.HeaderLen+24 && b[OffsetNextHeader] == NextHeaderICMP &&
+		b[ipv6.HeaderLen] == byte(ipv6.ICMPTypeNeighborSolicitation):
+		return netip.AddrFromSlice(b[ipv6.HeaderLen+8:][:16])
+	}
+	return netip.Addr{}, false
+}

@@ -30,6 +30,12 @@ var indentation = regexp.MustCompile(`(?m)^[ \t]+`)
 
 // Split separates the chain and the key of a PEM file, without checking them.
 func Split(data []byte) spec.Certificate {
+	c, _ := split(data)
+	return c
+}
+
+// split also returns how many blocks can't be read.
+func split(data []byte) (c spec.Certificate, damaged int) {
 	if text, err := textfile.Decode("", data); err == nil {
 		data = []byte(text)
 	}
@@ -37,16 +43,30 @@ func Split(data []byte) spec.Certificate {
 	// Files that were joined with cat may have a BOM in the middle, or lack the line end between them.
 	data = bytes.ReplaceAll(data, []byte("\ufeff"), nil)
 	data = bytes.ReplaceAll(data, []byte("-----BEGIN "), []byte("\n-----BEGIN "))
-	var c spec.Certificate
+	damaged = max(bytes.Count(data, []byte("-----BEGIN ")), bytes.Count(data, []byte("-----END ")))
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		switch {
+		switch damaged--; {
 		case block.Type == "CERTIFICATE":
 			c.Chain = append(c.Chain, pem.EncodeToMemory(block)...)
 		case strings.HasSuffix(block.Type, "PRIVATE KEY"):
 			c.Key = append(c.Key, pem.EncodeToMemory(block)...)
 		}
 	}
-	return c
+	return c, damaged
+}
+
+// CheckFile is Check for a whole PEM file, which must also have no damaged block or chain.
+func CheckFile(data []byte, hosts []string, now time.Time) error {
+	c, damaged := split(data)
+	if damaged > 0 {
+		return errors.New("one of its PEM blocks is damaged or cut off: join the certificates and the key again")
+	}
+	c.Hosts = hosts
+	if err := Check(c, now); err != nil {
+		return err
+	}
+	_, _, err := follow(c.Chain, now)
+	return err
 }
 
 // Check reports why clients of the certificate's hosts would reject it at a time, whichever CA they trust.
@@ -82,22 +102,11 @@ func Check(c spec.Certificate, now time.Time) error {
 	return nil
 }
 
-// ChainWarning returns a warning if a PEM file has a key and a certificate, but not the one that signed that; or "".
-func ChainWarning(data []byte) string {
-	c := Split(data)
-	leaf, err := Leaf(c.Chain)
-	if err != nil || len(c.Key) == 0 || len(leaf.DNSNames) == 0 || bytes.Count(c.Chain, []byte("-----BEGIN ")) > 1 ||
-		bytes.Equal(leaf.RawIssuer, leaf.RawSubject) {
-		return ""
-	}
-	return fmt.Sprintf("it lacks the certificate of its issuer %q, so only clients that have that one accept it: "+
-		"append the issuer's chain", leaf.Issuer.CommonName)
-}
-
-// Covers reports whether a certificate is valid for all names that a route's host stands for.
+// Covers reports whether a certificate is valid for all names that a route's host stands for. Any certificate
+// will do for the host "*".
 func Covers(leaf *x509.Certificate, host string) bool {
 	_, domain, _ := strings.Cut(host, ".")
-	return slices.ContainsFunc(leaf.DNSNames, func(name string) bool {
+	return host == "*" || slices.ContainsFunc(leaf.DNSNames, func(name string) bool {
 		return strings.EqualFold(name, host) || strings.EqualFold(name, "*."+domain)
 	})
 }

@@ -37,6 +37,7 @@ type cluster struct {
 	machines []*machine
 	loss     float64
 	filtered bool   // the link carries only ARP
+	cached   bool   // the switch answers for the address with the last MAC address that has announced it
 	foreign  bool   // another machine has the address
 	target   string // where the client sends its packets
 	dark     time.Duration
@@ -148,7 +149,11 @@ func (c *cluster) send(m, o *machine, out Output, status Status, reach Reach) {
 		c.deliver(o, func(e *Election) { e.Answer(c.now, m.id, m.id, true) })
 	}
 	if link && out.Probe {
-		if c.deliver(o, (*Election).Traffic); c.has(o) {
+		c.deliver(o, func(e *Election) { e.Traffic(); e.Present(c.now, m.id) })
+		if c.has(o) || c.cached && c.target == o.id {
+			if network && !o.off {
+				c.deliver(m, func(e *Election) { e.Present(c.now, o.id) })
+			}
 			c.deliver(m, func(e *Election) { e.Answer(c.now, o.id, o.id, false) })
 		}
 	}

@@ -6,6 +6,9 @@
 //   - The holder sends its Status ten times a second. A standby that misses two of them probes: it asks the link for
 //     the address, or asks the holder's machine. A kernel answers that without its agent, so a busy or restarted agent
 //     keeps its address. Standbys count unanswered probes instead of time, so their own delays cause no failover.
+//   - A switch may answer for the address from its cache. So an answer with a node's MAC address counts only while that
+//     node shows in another way that it lives: by a message, by a question of its own on the link, or to a probe of
+//     its machine.
 //   - A standby with unanswered probes says that it doubts, and all nodes then report quickly. The fittest node takes
 //     the address, unless any node still hears the holder.
 //   - Only the holder gives a working address away: it names a successor, and lets go after the successor has
@@ -33,19 +36,20 @@ const (
 	gone    = 3 * time.Second        // silence of a node, until it is forgotten
 	settle  = 700 * time.Millisecond // a new or stalled agent listens before it takes or announces anything
 
-	patience    = 2 * time.Second         // for which another node is fitter, until the holder gives way
-	preference  = 10 * time.Second        // the same, for a node that only has a replica
-	offerTime   = 1500 * time.Millisecond // for a successor to claim the address
-	skipTime    = 5 * time.Second         // until a successor that didn't respond is named again
-	moveTime    = 5 * time.Second         // until a holder gives up a move that can't be made
-	resignTime  = 10 * time.Second        // for which a node that must not hold the address looks for a successor
-	aloneWait   = 5 * time.Second         // for gossip to tell whether a node that hears nobody reaches a replica
-	failedTime  = time.Minute             // for which a node whose command failed is the last choice
-	retryTime   = 10 * time.Second        // until a failed command runs again, if the address stays
-	checkEvery  = 2 * time.Second         // between a holder's probes for other machines with its address
-	foreignTime = 400 * time.Millisecond  // for which another machine answers, until it is reported
-	formerTime  = 5 * time.Minute         // for which a former holder serves its connections
-	refreshTime = 30 * time.Second        // between announcements on a quiet link
+	patience    = 2 * time.Second                   // for which another node is fitter, until the holder gives way
+	preference  = 10 * time.Second                  // the same, for a node that only has a replica
+	offerTime   = 1500 * time.Millisecond           // for a successor to claim the address
+	skipTime    = 5 * time.Second                   // until a successor that didn't respond is named again
+	moveTime    = 5 * time.Second                   // until a holder gives up a move that can't be made
+	resignTime  = 10 * time.Second                  // for which a node that must not hold the address looks for a successor
+	aloneWait   = 5 * time.Second                   // for gossip to tell whether a node that hears nobody reaches a replica
+	failedTime  = time.Minute                       // for which a node whose command failed is the last choice
+	retryTime   = 10 * time.Second                  // until a failed command runs again, if the address stays
+	checkEvery  = 2 * time.Second                   // between a holder's probes for other machines with its address
+	proofTime   = checkEvery + 500*time.Millisecond // for which a node's answers count without another sign of life
+	foreignTime = 400 * time.Millisecond            // for which another machine answers, until it is reported
+	formerTime  = 5 * time.Minute                   // for which a former holder serves its connections
+	refreshTime = 30 * time.Second                  // between announcements on a quiet link
 )
 
 // Numbers of unanswered probes, which are a Tick apart.

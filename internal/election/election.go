@@ -38,6 +38,9 @@ type Input struct {
 	// Serves and Refuses count the services that only a node's own programs can answer.
 	Serves, Refuses int
 
+	// Patience is how long the holder may be silent; 0: as short as possible.
+	Patience time.Duration
+
 	MoveTo string
 	Moves  uint64
 }
@@ -49,7 +52,9 @@ type Output struct {
 	// Announce tells the network that the address is here. The result is for Announced or Failed.
 	Announce bool
 	// Probe asks the link for the address, or else asks the Holder's machine. Answers are for Answer or Present.
-	Probe     bool
+	Probe bool
+	// Urgent tells that the announcement or the probe can't wait: it is the first of its series, or decides something.
+	Urgent    bool
 	AskRouter bool // its answer is for Traffic
 }
 
@@ -89,6 +94,7 @@ type Election struct {
 	misses  int
 	doubted time.Time // when the first of the misses was sent
 	foreign foreign
+	proofs  map[string]time.Time // when each node's machine last showed that it lives, by more than an answer
 
 	fitness
 	tenure
@@ -102,7 +108,7 @@ type Election struct {
 
 // New returns an Election that continues where an earlier agent has left off.
 func New(cfg Config, m Memory, now time.Time) *Election {
-	e := &Election{cfg: cfg, peers: map[string]*peer{}, term: m.Term, began: now, holder: m.Holder, holderSeen: now}
+	e := &Election{cfg: cfg, peers: map[string]*peer{}, proofs: map[string]time.Time{}, term: m.Term, began: now, holder: m.Holder, holderSeen: now}
 	e.self = candidate{Status: Status{Moves: m.Moves}, id: cfg.Self, lot: lot(cfg.Seed, cfg.Self)}
 	if e.unsettled = m.Unsettled; m.Holder == cfg.Self {
 		e.self.Stage, e.self.Term, e.announce, e.unsettled = Holding, m.Term, m.Unsettled, false
@@ -121,6 +127,9 @@ func (e *Election) Holder() string { return e.holder }
 
 // Stage returns this node's stage.
 func (e *Election) Stage() Stage { return e.self.Stage }
+
+// Announces reports whether the node may still tell the network that it has the address.
+func (e *Election) Announces() bool { return e.self.Stage.claims() && !e.handing }
 
 // Fitness returns this node's fitness.
 func (e *Election) Fitness() Fitness { return e.self.Fitness }
@@ -141,10 +150,11 @@ func (e *Election) Step(now time.Time, in Input) (out Output) {
 		e.self.Stage = Standby
 	}
 	if !e.self.Stage.claims() {
-		out.Probe = e.watch(now)
+		out.Probe, out.Urgent = e.watch(now), true
 	}
 	if e.self.Stage.claims() {
 		out.Announce, out.Probe = e.hold(now)
+		out.Urgent = out.Announce && e.announced == 1 || !out.Announce && e.foreign.mac != ""
 	}
 	e.findHolder(now)
 	out.AskRouter = e.listen(now)

@@ -448,3 +448,36 @@ func (c *cluster) disturb(m *machine) {
 		c.each(func(in *Input) { in.MoveTo, in.Moves = m.id, in.Moves+1 })
 	}
 }
+
+func TestSwitchAnswersFromItsCache(t *testing.T) {
+	c, holder := settled(t, Link, 3)
+	c.cached, holder.election = true, nil // only the agent dies
+	if c.run(10 * time.Second); c.changes != 0 {
+		t.Fatal("a machine that answers has lost the address")
+	}
+	c.start(holder)
+	c.run(5 * time.Second)
+	c.kill(holder)
+	if c.run(10 * time.Second); c.changes != 1 || c.dark > 3500*time.Millisecond {
+		t.Errorf("%d changes, dark for %s", c.changes, c.dark)
+	}
+}
+
+func TestPatience(t *testing.T) {
+	const patience = 3 * time.Second
+	c, holder := settled(t, Link, 3)
+	for _, m := range c.machines {
+		m.in.Patience = patience
+	}
+	holder.off, holder.stalled = true, true
+	c.run(patience - 500*time.Millisecond)
+	holder.off, holder.stalled = false, false
+	if c.run(5 * time.Second); c.changes != 0 {
+		t.Fatal("a holder that paused has lost the address")
+	}
+	c.dark = 0
+	c.kill(holder)
+	if c.run(10 * time.Second); c.changes != 1 || c.dark > patience+500*time.Millisecond {
+		t.Errorf("%d changes, dark for %s", c.changes, c.dark)
+	}
+}

@@ -2,6 +2,7 @@ package election
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -41,7 +42,7 @@ func (e *Election) Hear(now time.Time, node string, s Status, onLink bool) {
 			e.announceAgain()
 		}
 	}
-	p.Status, p.heard = s, now
+	p.Status, p.heard, e.proofs[node] = s, now, now
 	since(&p.replicas, now, s.Replicas > 0)
 	since(&p.former, now, s.Former)
 	since(&p.linkOnly, now, onLink)
@@ -68,7 +69,12 @@ func (e *Election) Hear(now time.Time, node string, s Status, onLink bool) {
 // Answer takes a packet in which another machine says on the link that it has the address. node is the ID of the node
 // with that MAC address, if one is known. announces tells that nobody asked for the packet.
 func (e *Election) Answer(now time.Time, mac, node string, announces bool) {
-	e.Traffic()
+	if e.Traffic(); announces {
+		e.Present(now, node)
+	}
+	if node != "" && now.Sub(cmp.Or(e.proofs[node], e.began)) > max(proofTime, e.in.Patience) {
+		return
+	}
 	e.signOfLife(now)
 	p := e.peers[node]
 	if node != "" && (node == e.holder || p != nil && p.Stage != Standby) {
@@ -90,11 +96,16 @@ func (e *Election) Answer(now time.Time, mac, node string, announces bool) {
 	}
 }
 
-// Present notes that a node's machine has answered a probe, in the modes without a link.
+// Present notes that a node's machine has answered a probe, or has sent a frame that no switch makes up.
 func (e *Election) Present(now time.Time, node string) {
-	if node == e.holder {
+	if e.proofs[node] = now; node == e.holder && e.cfg.Mode != Link {
 		e.signOfLife(now)
 	}
+}
+
+// Doubted reports whether a node's machine should be probed, because its answers on the link prove nothing.
+func (e *Election) Doubted(now time.Time, node string) bool {
+	return node != "" && now.Sub(e.proofs[node]) > checkEvery/4
 }
 
 // Foreign returns the MAC address of a machine that has the address and isn't its holder, or "". node is the
@@ -130,6 +141,9 @@ func (e *Election) Former() (ids []string) {
 func (e *Election) forget(now time.Time) {
 	if now.Sub(e.foreign.last) > 2*checkEvery+pulse {
 		e.foreign = foreign{}
+	}
+	if len(e.proofs) > 2*speakers+len(e.peers) {
+		maps.DeleteFunc(e.proofs, func(_ string, at time.Time) bool { return now.Sub(at) > Lease })
 	}
 	for id, p := range e.peers {
 		if now.Sub(p.heard) < gone {

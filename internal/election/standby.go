@@ -33,7 +33,8 @@ func (e *Election) watch(now time.Time) (probe bool) {
 	if e.misses >= slowMisses {
 		interval = silence
 	}
-	if now.Sub(e.alive) < silence || !due(&e.probed, now, interval) {
+	// The probes take the last part of the patience.
+	if now.Sub(e.alive) < max(silence, e.in.Patience-linkMisses*Tick) || !due(&e.probed, now, interval) {
 		return false
 	}
 	if e.misses == 0 {

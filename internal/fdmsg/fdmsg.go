@@ -13,7 +13,7 @@ import (
 
 const (
 	maxMessage = 64 << 10 // bytes
-	maxFiles   = 4        // of a message
+	maxFiles   = 253      // of a message: the kernel's limit
 )
 
 // Dial connects to the socket at path.

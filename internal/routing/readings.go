@@ -16,7 +16,7 @@ func WildcardOf(host string) string {
 
 // readings returns two ways in which a server may read the path of a request. The strict one only decodes each
 // segment. The loose one also takes encoded slashes and backslashes for slashes, joins repeated slashes, and drops
-// parameters after semicolons. ok is false if the path has a segment "." or "..", or isn't encoded correctly.
+// parameters after semicolons and segments ".". ok is false if the path has a segment "..", or isn't encoded correctly.
 func readings(raw string) (strict, loose string, ok bool) {
 	if !strings.ContainsAny(raw, `%\;`) && !strings.Contains(raw, "//") && !strings.Contains(raw, "/.") {
 		return raw, raw, true
@@ -29,9 +29,9 @@ func readings(raw string) (strict, loose string, ok bool) {
 			return "", "", false
 		}
 		for part := range strings.FieldsFuncSeq(decoded, func(r rune) bool { return r == '/' || r == '\\' }) {
-			if part, _, _ = strings.Cut(part, ";"); part == "." || part == ".." {
+			if part, _, _ = strings.Cut(part, ";"); part == ".." {
 				return "", "", false
-			} else if part != "" {
+			} else if part != "" && part != "." {
 				joined.WriteString("/" + part)
 			}
 		}
@@ -39,5 +39,33 @@ func readings(raw string) (strict, loose string, ok bool) {
 			segments[i] = decoded
 		}
 	}
+	if strings.HasSuffix(raw, "/") {
+		joined.WriteByte('/')
+	}
 	return strings.Join(segments, "/"), joined.String(), true
+}
+
+// Climbs reports whether a server could read an encoded path as one above its start.
+func Climbs(raw string) bool {
+	_, _, ok := readings(raw)
+	return !ok
+}
+
+// CutPrefix returns an encoded path without a decoded prefix. The rest is empty, or begins with a slash.
+func CutPrefix(raw, prefix string) (rest string, found bool) {
+	rest = raw
+	for i := range len(prefix) {
+		size := 1
+		if strings.HasPrefix(rest, "%") && prefix[i] != '/' {
+			size = 3
+		}
+		if c, err := url.PathUnescape(rest[:min(size, len(rest))]); err != nil || c != prefix[i:i+1] {
+			return raw, false
+		}
+		rest = rest[size:]
+	}
+	if rest != "" && rest[0] != '/' {
+		rest = "/" + rest
+	}
+	return rest, true
 }

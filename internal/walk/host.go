@@ -51,6 +51,7 @@ func (w *walk) hostAnswers(rules *nft.Rules, client netip.AddrPort) (bool, error
 	} else if received {
 		points = []string{reserved.Output, reserved.Postrouting, nft.Egress}
 	}
+	w.doubtOwnLink(client.Addr())
 	_, others := rules.Split()
 	a := p.Answer()
 	a.IIF, a.IIFIndex = p.OIF, p.OIFIndex
@@ -81,9 +82,9 @@ func (w *walk) hostAnswers(rules *nft.Rules, client netip.AddrPort) (bool, error
 // answers other routes than the host's own packets to that client.
 func (w *walk) routesAnswer(a *nft.Packet) bool {
 	from, to := a.Src().Addr(), a.Dst().Addr()
-	_, err := netlink.RouteGetWithOptions(to.AsSlice(), &netlink.RouteGetOptions{Iif: a.IIF, SrcAddr: from.AsSlice(), Mark: a.Mark})
+	taken, err := netlink.RouteGetWithOptions(to.AsSlice(), &netlink.RouteGetOptions{Iif: a.IIF, SrcAddr: from.AsSlice(), Mark: a.Mark})
 	if !nl.NoRoute(err) {
-		return true
+		return len(taken) == 0 || !w.p.DNAT || w.answersByOwnLink(a, taken[0])
 	}
 	if !w.notForwarded(a.IIF) {
 		w.drop(fmt.Sprintf("%s from %s to %s", trace.NoWayBack, from, to), "see 'ip rule', and the tables that it names")

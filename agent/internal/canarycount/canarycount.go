@@ -23,6 +23,8 @@ type Counter struct {
 	Kernel requests.Reader
 	// Proxy returns the totals of this node's proxy by the task's ID; nil: there is none.
 	Proxy func() map[string]struct{ Requests, Errors uint64 }
+	// Waiting returns how many of its requests have waited for a second, by the task's ID. It may be nil.
+	Waiting func() map[string]uint64
 
 	read time.Time
 }
@@ -47,12 +49,17 @@ func (c *Counter) Report(req *shoalv1.ReportRequest) {
 	if c.Proxy != nil {
 		proxied = c.Proxy()
 	}
+	var waiting map[string]uint64
+	if c.Waiting != nil {
+		waiting = c.Waiting()
+	}
 	c.read, req.CanaryCounts = time.Now(), map[string]*shoalv1.CanaryCounts{}
 	endpoints := v.AllEndpoints()
 	for id := range active {
 		for _, e := range endpoints.Of(id) {
 			sent := proxied[e.Task]
-			req.CanaryCounts[e.Task] = &shoalv1.CanaryCounts{Requests: sent.Requests, Errors: sent.Errors}
+			req.CanaryCounts[e.Task] = &shoalv1.CanaryCounts{Requests: sent.Requests, Errors: sent.Errors,
+				Waiting: waiting[e.Task]}
 		}
 	}
 	for _, t := range a.Tasks {

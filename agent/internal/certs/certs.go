@@ -187,12 +187,13 @@ func (k *Keeper) take(ctx context.Context, resp *shoalv1.ProxyCertificatesRespon
 	}
 	for _, h := range resp.Hosts {
 		switch had := k.hosts[h.Name]; {
-		case bytes.Equal(had.Chain, h.Chain) && bytes.Equal(had.Key, h.Key):
+		case bytes.Equal(had.Chain, h.Chain) && bytes.Equal(had.Key, h.Key) &&
+			maps.EqualFunc(had.Logins, h.Logins, bytes.Equal):
 			continue
-		case len(h.Chain) == 0:
+		case len(h.Chain)+len(h.Logins) == 0:
 			delete(k.hosts, h.Name)
 		default:
-			k.hosts[h.Name] = spec.Certificate{Hosts: []string{h.Name}, Chain: h.Chain, Key: h.Key}
+			k.hosts[h.Name] = spec.Certificate{Hosts: []string{h.Name}, Chain: h.Chain, Key: h.Key, Logins: h.Logins}
 		}
 		changed = append(changed, h.Name)
 	}

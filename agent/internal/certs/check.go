@@ -8,10 +8,12 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/certpem"
+	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -31,6 +33,9 @@ func (k *Keeper) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 		r.Add("routes", doctor.Error("no ready node matches the proxy's constraints, so no route is served",
 			"label a node, or change the constraints with 'shoal route config --constraint'"))
 	}
+	for _, c := range doorsOf(a).Unserved() {
+		r.Add("routes", doctor.Error(c.Message, c.Hint))
+	}
 	if n.Cluster().HasAll {
 		ctx, cancel := context.WithTimeout(ctx, listTimeout)
 		defer cancel()
@@ -42,6 +47,26 @@ func (k *Keeper) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 	if k.needed() {
 		r.Add("https", summarize(k.ownFindings(time.Now()))...)
 	}
+}
+
+func doorsOf(a *assignment.Assignment) findings.Doors {
+	d := findings.Doors{Nodes: a.Nodes, Addresses: a.Addresses, Proxy: a.Proxy}
+	routes, named := map[string][]spec.Route{}, map[string]bool{}
+	for _, s := range a.AllServices().With(spec.Exposed) {
+		d.Services, named[s.Spec.Egress] = append(d.Services, *s), true
+		for _, r := range s.Spec.Routes {
+			routes[r.Host] = append(routes[r.Host], r)
+		}
+		for _, p := range s.Spec.Ports {
+			named[p.Floating] = true
+		}
+	}
+	d.RoutesOf = func(host string) []spec.Route { return routes[host] }
+	d.Named = func(address string) bool { return named[address] }
+	d.Denies = func(id string) bool {
+		return slices.ContainsFunc(a.Networks, func(n spec.Network) bool { return n.ID == id && n.Policy == spec.PolicyDeny })
+	}
+	return d
 }
 
 // summarize returns the first problems, or that there are none among some hosts.
@@ -71,7 +96,7 @@ func clusterFindings(routes []*shoalv1.RouteInfo) (problems []doctor.Finding, ho
 			hint = "Shoal tries again by itself, or at once with 'shoal route renew " + host + "'"
 		}
 		switch c.State {
-		case spec.CertificateFailed, spec.CertificateExpired:
+		case spec.CertificateFailed, spec.CertificateIncomplete, spec.CertificateExpired:
 			problems = append(problems, doctor.Error(text, hint))
 		case spec.CertificatePending, spec.CertificateExpiring:
 			problems = append(problems, doctor.Warn(text, hint))
@@ -88,7 +113,7 @@ func (k *Keeper) ownFindings(now time.Time) (problems []doctor.Finding, hosts in
 	}
 	for _, s := range k.cfg.Assignment().AllServices().With(spec.Exposed) {
 		for _, r := range s.Spec.Routes {
-			if r.HTTP || seen[r.Host] {
+			if !r.HasCertificate() || seen[r.Host] {
 				continue
 			}
 			seen[r.Host] = true

@@ -96,7 +96,7 @@ func (f *files) write(host string, c spec.Certificate) error {
 		return nil
 	}
 	path := filepath.Join(f.dir, fileOf(host))
-	if len(c.Chain) == 0 {
+	if len(c.Chain)+len(c.Logins) == 0 {
 		if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

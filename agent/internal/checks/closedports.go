@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
@@ -28,7 +29,7 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View, 
 		return nil
 	}
 	client := someClient(v)
-	traced := 0
+	traced, others := 0, otherAddrs(v)
 	var out []doctor.Finding
 	check := func(owner string, ports []spec.Port) {
 		for _, p := range ports[:min(len(ports), maxPortsOfOne, maxTracedPorts-traced)] {
@@ -51,6 +52,8 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View, 
 			case !r.BySource && causeof.Trace(r).Code == cause.HostFirewall && r.Steps[len(r.Steps)-1].At != reserved.Input:
 				out = append(out, blockedPort(int(p.Published), closed,
 					fmt.Sprintf("let the clients that should reach it pass that chain; 'shoal trace CLIENT %s' shows how", netip.AddrPortFrom(to, p.Published))))
+			case p.Floating == "" && !p.Addr.IsValid(): // one port stands for all
+				out, others = append(out, noWayBack(ctx, tracer, n, client, others, p)...), nil
 			}
 		}
 	}
@@ -60,6 +63,35 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View, 
 	for _, s := range v.Sandboxes {
 		if s.Service == "" {
 			check("task "+s.Name, s.Ports)
+		}
+	}
+	return out
+}
+
+// maxOtherAddrs bounds the node's further addresses that doctor traces a port at.
+const maxOtherAddrs = 16
+
+// otherAddrs returns the node's addresses that clients may use beside that of the underlay.
+func otherAddrs(v *spec.View) (out []netip.Addr) {
+	all, _ := net.InterfaceAddrs() // without them, only that one is checked
+	for _, a := range all {
+		p, err := netip.ParsePrefix(a.String())
+		if ip := p.Addr(); err == nil && ip.IsGlobalUnicast() && ip.Is6() == v.Underlay.Addr.Is6() && ip != v.Underlay.Addr {
+			out = append(out, ip)
+		}
+	}
+	return out[:min(len(out), maxOtherAddrs)]
+}
+
+// noWayBack reports the addresses at which a published port's answers don't find back to a client.
+func noWayBack(
+	ctx context.Context, tracer trace.Walker, n trace.Node, client netip.Addr, addrs []netip.Addr, p spec.Port,
+) (out []doctor.Finding) {
+	for _, to := range addrs {
+		r, err := tracer.Walk(ctx, &shoalv1.TraceRequest{Outside: true, Protocol: p.Protocol, Src: client.String(),
+			SrcPort: 40000, Dst: to.String(), DstPort: uint32(p.Published)}, n)
+		if err == nil && causeof.Trace(r).Code == cause.NoWayBack {
+			out = append(out, blockedPort(int(p.Published), fmt.Sprintf("published ports are closed at %s: %s", to, r.GetReason()), r.Hint))
 		}
 	}
 	return out

@@ -28,6 +28,8 @@ type address struct {
 	packets  uint64 // of the link, that the election knows of
 	fault    fault  // of the kernel
 
+	doubted string           // ID of a node whose machine is to be probed
+	proxy   *address         // whose probes stand for this one's; nil: its own do
 	heard   map[string]stamp // by node ID
 	command command
 	shown   state
@@ -94,16 +96,20 @@ func (k *Keeper) act(ctx context.Context, a *address) {
 		case election.Command:
 			k.runCommand(ctx, a)
 		case election.Link:
-			a.link.announce(a.Addrs)
+			a.link.announce(a)
 			fallthrough
 		default:
 			a.election.Announced(time.Now())
 		}
 	}
+	if a.doubted != "" {
+		k.probeMachine(ctx, a.doubted)
+		a.doubted = ""
+	}
 	switch {
 	case !a.out.Probe:
 	case a.mode == election.Link:
-		a.link.probe(a.Addrs)
+		a.link.probe(a, k.cfg.Node)
 	default:
 		k.probeMachine(ctx, a.election.Holder())
 	}
@@ -124,9 +130,7 @@ func (k *Keeper) probeMachine(ctx context.Context, id string) {
 		}
 		k.post(func(now time.Time) {
 			for _, a := range k.addresses {
-				if a.mode != election.Link {
-					a.election.Present(now, id)
-				}
+				a.election.Present(now, id)
 			}
 		})
 	})

@@ -58,7 +58,7 @@ func (k *Keeper) assess() {
 	for _, a := range k.addresses {
 		a.in = r.serves(a.Address, in.assigned.AllServices().With(spec.Exposed), in.proxy)
 		a.in.Nodes, a.in.MoveTo, a.in.Moves = nodes, a.MoveTo, a.Moves
-		a.in.Starting, a.in.Lagging = !in.wired, in.lagging
+		a.in.Starting, a.in.Lagging, a.in.Patience = !in.wired, in.lagging, a.FailoverAfter
 		switch self := in.assigned.Node(k.cfg.Node); {
 		case self == nil || in.yielding:
 			a.barred = "it is leaving or shutting down"

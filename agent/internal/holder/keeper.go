@@ -183,6 +183,9 @@ func (k *Keeper) pass(ctx context.Context, all bool) {
 		k.act(ctx, a)
 	}
 	k.askRouters(stepped)
+	for _, l := range k.links {
+		l.flush(now)
+	}
 	k.tell(stepped)
 	if all || anyChanged(stepped) {
 		k.publish(ctx)

@@ -19,6 +19,7 @@ type link struct {
 	routers []netip.Addr
 	asked   time.Time     // when the routers last were
 	packets atomic.Uint64 // heard from other machines
+	budget
 }
 
 // join returns a device's link, and opens it if the device is new.
@@ -29,7 +30,7 @@ func (k *Keeper) join(d announce.Device) (*link, error) {
 		return l, nil
 	}
 	k.closeLinks(func(o *link) bool { return o == l })
-	l = &link{device: d}
+	l = &link{device: d, budget: budget{probes: map[string]probe{}}}
 	var err error
 	if l.Link, err = k.cfg.Kernel.Open(d, func(f announce.Frame) { k.heard(l, f) }); err != nil {
 		return nil, err
@@ -67,31 +68,36 @@ func (k *Keeper) heard(l *link, f announce.Frame) {
 	}
 	c, ok := announce.Parse(f)
 	id := (*k.wanted.Load())[c.Addr]
+	if asked, probes := announce.Asked(f); probes && (*k.wanted.Load())[asked] != "" {
+		mac := f.Peer.String()
+		k.post(func(now time.Time) {
+			if node := k.owners[mac]; node != "" {
+				for _, a := range k.addresses {
+					a.election.Present(now, node)
+				}
+			}
+		})
+	}
 	if !ok || id == "" {
 		return
 	}
 	k.post(func(now time.Time) {
 		// A node with two devices on a link hears itself.
 		own := slices.ContainsFunc(k.kernel.Devices, func(d announce.Device) bool { return bytes.Equal(d.MAC, c.MAC) })
-		if a := k.addresses[id]; a != nil && a.link == l && !own {
-			a.election.Answer(now, c.MAC.String(), k.owners[c.MAC.String()], c.Announces)
-			a.news = true
+		a, node := k.addresses[id], k.owners[c.MAC.String()]
+		if a == nil || a.link != l || own {
+			return
+		}
+		a.election.Answer(now, c.MAC.String(), node, c.Announces)
+		if a.news = true; a.election.Doubted(now, node) {
+			a.doubted = node
+		}
+		for _, o := range k.addresses {
+			if o.proxy == a && !c.Announces && node != "" && node == o.election.Holder() {
+				o.election.Answer(now, c.MAC.String(), node, false)
+			}
 		}
 	})
-}
-
-func (l *link) announce(addrs []netip.Addr) {
-	for _, ip := range addrs {
-		for _, f := range l.device.Announce(ip) {
-			_ = l.Send(f)
-		}
-	}
-}
-
-func (l *link) probe(addrs []netip.Addr) {
-	for _, ip := range addrs {
-		_ = l.Send(l.device.Probe(ip))
-	}
 }
 
 // askRouters asks each link's routers, once for all of its addresses.
@@ -100,7 +106,7 @@ func (k *Keeper) askRouters(stepped []*address) {
 		if l := a.link; a.out.AskRouter && l != nil && time.Since(l.asked) > election.Tick/2 {
 			l.asked = time.Now()
 			for _, router := range l.routers {
-				_ = l.Send(l.device.Ask(router))
+				l.send(l.device.Ask(router))
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -54,9 +55,11 @@ func (r reach) serves(a spec.Address, services []*spec.Service, proxy bool) elec
 				return p.Mode == mode && !p.Addr.IsValid() && (p.Floating == "" || p.Floating == a.Name)
 			})
 		}
-		routes = routes || len(s.Spec.Routes) > 0
+		bound, unbound := routing.Addresses(s.Spec.Routes)
+		routed := unbound || slices.Contains(bound, a.Name)
+		routes = routes || routed
 		local := has(spec.PortLocal)
-		everywhere := local || len(s.Spec.Routes) > 0 || has(spec.PortIngress)
+		everywhere := local || routed || has(spec.PortIngress)
 		// In mode host, and with Egress alone, a service only draws the address to its nodes. Other nodes may not know it.
 		if r.here[s.ID] && (everywhere || has(spec.PortHost) || s.Spec.Egress == a.Name) {
 			in.Replicas++

@@ -26,7 +26,9 @@ type child struct {
 	socket     string
 	conn       *net.UnixConn
 	challenges *net.UnixConn
-	ports      []uint16 // that it accepts on
+	sockets    []wire.Socket // that it accepts on
+	options    bool          // it knows those of routes
+	status     wire.Status
 	retired    bool
 	// config and certs are what this agent has sent it; nil: nothing yet.
 	config *config
@@ -34,6 +36,11 @@ type child struct {
 }
 
 func (c *child) name() string { return filepath.Base(c.socket) }
+
+// has reports whether the process accepts on some sockets.
+func (c *child) has(sockets []wire.Socket) bool {
+	return !slices.ContainsFunc(sockets, func(s wire.Socket) bool { return !slices.Contains(c.sockets, s) })
+}
 
 func (c *child) close() {
 	for _, conn := range []*net.UnixConn{c.conn, c.challenges} {
@@ -98,12 +105,17 @@ func (p *Proxy) attach(socket string) (*child, *wire.State, error) {
 		fdmsg.CloseFDs(fds)
 		return nil, nil, p.drop(c, err)
 	}
-	c.ports, c.retired = reply.State.Ports, reply.State.Retired
-	for i, port := range c.ports {
-		if _, has := p.sockets[port]; has || !slices.Contains(ports, port) {
+	c.retired, c.options = reply.State.Retired, reply.State.Options
+	for i, port := range reply.State.Ports {
+		name := wire.Socket{Port: port}
+		if i < len(reply.State.At) {
+			name.At = reply.State.At[i]
+		}
+		c.sockets = append(c.sockets, name)
+		if _, has := p.sockets[name]; has {
 			fdmsg.CloseFDs(fds[i : i+1])
 		} else {
-			p.sockets[port] = fds[i]
+			p.sockets[name] = fds[i]
 		}
 	}
 	p.processes = append(p.processes, c)
@@ -138,6 +150,7 @@ func (p *Proxy) exchange(c *child, req wire.Request, fds ...int) (reply wire.Rep
 		return reply, nil, err
 	}
 	p.addCounts(reply.Counts)
+	c.status = reply.Status
 	for _, line := range reply.Log {
 		p.cfg.Log.Warn("the proxy reports a problem", "proxy", c.name(), "problem", line)
 	}

@@ -115,6 +115,7 @@ func (p *Proxy) RouteStats(service string) *shoalv1.RouteStatsResponse {
 	p.refresh()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	resp.Leaving = uint32(p.status.Leaving)
 	for id, routes := range p.counts.Routes {
 		if id == "" || service != "" && id != service {
 			continue

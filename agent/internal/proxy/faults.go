@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/internal/proxy/wire"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
@@ -39,7 +40,7 @@ func (p *Proxy) Failed() (out []reconcile.ObjectStatus) {
 	for _, id := range ids[:min(len(ids), maxBlamed)] {
 		s := want.services[id]
 		for _, o := range failed {
-			if s.secure || o.Object != objectPort(spec.HTTPSPort) {
+			if s.secure || o.Object != objectPort(wire.Socket{Port: spec.HTTPSPort}) {
 				o.Owner = objects.Owner{Kind: objects.Service, ID: id, Name: s.Name}
 				out = append(out, o)
 			}
@@ -74,6 +75,10 @@ func (p *Proxy) Check(_ context.Context, _ *doctor.Node, r *doctor.Report) {
 		r.Add(name, doctor.Warn("the proxy answers 503 for "+spec.Few(unreached)+", because this node can't be on the "+
 			"network: it is another node's bridge, or it is encrypted and this node has no WireGuard",
 			"use an overlay network, or keep the proxy off this node with 'shoal route config --constraint-add'"))
+	}
+	if failing := p.failing(want); len(failing) > 0 {
+		r.Add(name, doctor.Warn("the proxy avoids "+spec.Few(failing)+", whose requests fail or get no response",
+			"see 'shoal svc logs'; a health check would have such a replica replaced"))
 	}
 	if !p.Serving() {
 		r.Add(name, doctor.Error("the proxy doesn't accept connections on both of the ports 80 and 443",

@@ -124,7 +124,7 @@ func (c *certificates) take(list []spec.Certificate) {
 	c.list, c.index = list, &certIndex{make(map[string]*wire.Certificate, len(list))}
 	for _, cert := range list {
 		for _, host := range cert.Hosts {
-			c.index.byHost[host] = &wire.Certificate{Chain: cert.Chain, Key: cert.Key}
+			c.index.byHost[host] = &wire.Certificate{Chain: cert.Chain, Key: cert.Key, Logins: cert.Logins}
 		}
 	}
 }
@@ -137,7 +137,7 @@ func (x *certIndex) addChanges(u *wire.Update, was *certIndex) {
 		u.AllCertificates, u.Certificates = true, x.byHost
 	default:
 		u.Certificates = changed(was.byHost, x.byHost, func(a, b *wire.Certificate) bool {
-			return bytes.Equal(a.Chain, b.Chain) && bytes.Equal(a.Key, b.Key)
+			return bytes.Equal(a.Chain, b.Chain) && bytes.Equal(a.Key, b.Key) && maps.EqualFunc(a.Logins, b.Logins, bytes.Equal)
 		})
 	}
 }

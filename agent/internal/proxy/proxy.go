@@ -9,6 +9,7 @@ package proxy
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,9 +46,12 @@ type Config struct {
 	// Certificates returns the same slice until they change, and nil while they aren't known. Call Wake after a change.
 	Certificates func() []spec.Certificate
 	// Answer returns the answer to an ACME HTTP-01 challenge.
-	Answer  func(ctx context.Context, host, token string) (keyAuthorization string, ok bool)
-	Changed func() // is called when Serving or the faults change
-	Log     *slog.Logger
+	Answer func(ctx context.Context, host, token string) (keyAuthorization string, ok bool)
+	// Busy gets the draining tasks that have open requests, with their nodes' gossip addresses. It may be nil.
+	Busy      func(map[string]netip.AddrPort)
+	BusyEvery time.Duration // how often Busy is called while there are such tasks
+	Changed   func()        // is called when Serving or the faults change
+	Log       *slog.Logger
 }
 
 // Proxy is the agent's part of the node's proxy. Its methods may be called from any goroutine.
@@ -65,27 +69,26 @@ type Proxy struct {
 
 	// Only the loop uses these.
 	processes []*child
-	current   *child         // the one of them that is to accept connections; nil: none
-	sockets   map[uint16]int // by port. Connections wait in them while a crashed proxy is replaced
-	tables    *slots.State   // nil: not read yet
+	current   *child              // the one of them that is to accept connections; nil: none
+	sockets   map[wire.Socket]int // connections wait in them while a crashed proxy is replaced
+	tables    *slots.State        // nil: not read yet
 	plan      plan
 	certs     certificates
+	busy      bool // a draining replica has open requests
 
 	mu      sync.Mutex
 	counts  wire.Counts
 	labeled map[routeKey]bool    // routes with their own metrics
 	others  wire.RouteCounts     // of all other routes
 	ended   map[string]time.Time // since when tasks with counts are gone
-	exit    exit                 // the last one
-	old     int                  // processes that finish their connections
+	status  wire.Status
+	exit    exit // the last one
+	old     int  // processes that finish their connections
 }
 
 // New returns a Proxy, which has adopted the processes of the last agent. The data plane runs it.
 func New(cfg Config) *Proxy {
-	if cfg.Listen == nil {
-		cfg.Listen = listenOn
-	}
-	p := &Proxy{cfg: cfg, sockets: map[uint16]int{}, stale: make(chan struct{}, 1)}
+	p := &Proxy{cfg: cfg, sockets: map[wire.Socket]int{}, stale: make(chan struct{}, 1)}
 	p.labeled, p.ended = map[routeKey]bool{}, map[string]time.Time{}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	if cfg.Launcher != nil {
@@ -106,6 +109,9 @@ func (p *Proxy) Plane(opt reconcile.Options) dataplane.ProxyLoop {
 		if changed := p.noteState(); !pass.Spared && (changed || failed == pass.Clean()) {
 			failed = !pass.Clean()
 			p.cfg.Changed()
+		}
+		if p.plan.want != nil {
+			p.shareStatus(p.plan.want)
 		}
 		passed(pass)
 	}
@@ -154,23 +160,27 @@ func (l plane) Run(ctx context.Context) {
 }
 
 func (p *Proxy) closeSockets() {
-	for port, fd := range p.sockets {
+	for name, fd := range p.sockets {
 		fdmsg.CloseFDs([]int{fd})
-		delete(p.sockets, port)
+		delete(p.sockets, name)
 	}
 }
 
 // Wake has the certificates and the processes checked soon.
 func (p *Proxy) Wake() { wake.Up(p.stale) }
 
-// Serving reports whether the node's proxy accepts connections on both of its ports.
+// Serving reports whether the node's proxy accepts connections on all of its sockets.
 func (p *Proxy) Serving() bool { return p.serving.Load() }
 
 // noteState publishes what other goroutines read of the processes, and reports whether Serving has changed.
 func (p *Proxy) noteState() (changed bool) {
 	serving, old := false, 0
+	var wanted []wire.Socket
+	if p.plan.want != nil {
+		wanted = p.plan.want.sockets
+	}
 	for _, c := range p.processes {
-		serving = serving || len(c.ports) == len(ports)
+		serving = serving || len(c.sockets) > 1 && c.has(wanted)
 		if c.retired {
 			old++
 		}

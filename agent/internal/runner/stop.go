@@ -41,10 +41,16 @@ func (r *runner) stop(ctx context.Context, as spec.TaskState, why spec.Cause) er
 	if st, serr := r.programState(ctx); err != nil && ctx.Err() == nil && (serr != nil || st.State == runtime.Running) {
 		r.log.Warn("stopping a task before every node confirmed draining it", "task", r.name(), "error", err)
 	}
-	r.state(spec.TaskStopping, noCause)
 	r.mu.Lock()
 	signal, grace := r.task.StopWith()
 	r.mu.Unlock()
+	if await := r.cfg.AwaitRequests; await != nil && served {
+		_ = r.whileRuns(ctx, min(grace, DrainTimeout), func(ctx context.Context) error {
+			await(ctx, r.id)
+			return nil
+		})
+	}
+	r.state(spec.TaskStopping, noCause)
 	r.recordSignal(signal)
 	asked := time.Now()
 	if err := r.rt.Stop(ctx, r.id, signal, grace); err != nil {

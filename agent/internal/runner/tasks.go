@@ -84,6 +84,8 @@ type Config struct {
 	Search    func() []string // returns the node's search domains
 	// Probed waits until it is known which nodes this one reaches. It may be nil.
 	Probed func(context.Context) error
+	// AwaitRequests waits until no proxy has open requests to a task that drains. It may be nil.
+	AwaitRequests func(ctx context.Context, task string)
 	// Count reads a task's counters before its namespace is removed. It may be nil.
 	Count    func(spec.Task, time.Time)
 	Poll     time.Duration // between checks that programs still listen; 0: a second

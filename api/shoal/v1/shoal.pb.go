@@ -2121,12 +2121,14 @@ func (x *ServiceSpec) GetEgress() string {
 // Route sends the HTTP requests for a host and a path to a port of a service (spec.Route).
 type Route struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`     // may begin with "*."; the managers store it in lower case and punycode
-	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`     // a prefix of whole segments; empty: all
-	Port          uint32                 `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`    // in the task
-	Http          bool                   `protobuf:"varint,4,opt,name=http,proto3" json:"http,omitempty"`    // served without TLS
-	Secret        string                 `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"` // name of the secret with the host's certificate and key
-	Issuer        string                 `protobuf:"bytes,6,opt,name=issuer,proto3" json:"issuer,omitempty"` // cluster: the cluster's CA; empty: the issuer of the cluster's settings
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`           // may begin with "*."; the managers store it in lower case and punycode
+	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`           // a prefix of whole segments; empty: all
+	Port          uint32                 `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`          // in the task
+	Http          bool                   `protobuf:"varint,4,opt,name=http,proto3" json:"http,omitempty"`          // served without TLS
+	Secret        string                 `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`       // name of the secret with the host's certificate and key
+	Issuer        string                 `protobuf:"bytes,6,opt,name=issuer,proto3" json:"issuer,omitempty"`       // cluster: the cluster's CA; empty: the issuer of the cluster's settings
+	Challenge     string                 `protobuf:"bytes,7,opt,name=challenge,proto3" json:"challenge,omitempty"` // dns; empty: the challenge of the cluster's settings
+	Options       string                 `protobuf:"bytes,8,opt,name=options,proto3" json:"options,omitempty"`     // all others, as in --route
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2203,11 +2205,27 @@ func (x *Route) GetIssuer() string {
 	return ""
 }
 
+func (x *Route) GetChallenge() string {
+	if x != nil {
+		return x.Challenge
+	}
+	return ""
+}
+
+func (x *Route) GetOptions() string {
+	if x != nil {
+		return x.Options
+	}
+	return ""
+}
+
 // Proxy has the cluster's settings for the proxy that serves routes (spec.Proxy).
 type Proxy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Constraints   []string               `protobuf:"bytes,1,rep,name=constraints,proto3" json:"constraints,omitempty"` // none: it runs on all nodes
 	AccessLog     bool                   `protobuf:"varint,2,opt,name=access_log,json=accessLog,proto3" json:"access_log,omitempty"`
+	Trusted       []string               `protobuf:"bytes,3,rep,name=trusted,proto3" json:"trusted,omitempty"`                                   // subnets of the proxies in front
+	ProxyProtocol bool                   `protobuf:"varint,4,opt,name=proxy_protocol,json=proxyProtocol,proto3" json:"proxy_protocol,omitempty"` // they may use the PROXY protocol
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2256,12 +2274,32 @@ func (x *Proxy) GetAccessLog() bool {
 	return false
 }
 
+func (x *Proxy) GetTrusted() []string {
+	if x != nil {
+		return x.Trusted
+	}
+	return nil
+}
+
+func (x *Proxy) GetProxyProtocol() bool {
+	if x != nil {
+		return x.ProxyProtocol
+	}
+	return false
+}
+
 // Issuer says where the managers get the certificates of routes (spec.Issuer).
 type Issuer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Directory     string                 `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"` // URL of an ACME directory, or cluster; empty: the default
 	Email         string                 `protobuf:"bytes,2,opt,name=email,proto3" json:"email,omitempty"`
 	Roots         string                 `protobuf:"bytes,3,opt,name=roots,proto3" json:"roots,omitempty"` // PEM certificates by which the directory's server is trusted
+	EabKeyId      string                 `protobuf:"bytes,4,opt,name=eab_key_id,json=eabKeyId,proto3" json:"eab_key_id,omitempty"`
+	EabSecret     string                 `protobuf:"bytes,5,opt,name=eab_secret,json=eabSecret,proto3" json:"eab_secret,omitempty"`       // name of the secret with the MAC key
+	DnsProvider   string                 `protobuf:"bytes,6,opt,name=dns_provider,json=dnsProvider,proto3" json:"dns_provider,omitempty"` // rfc2136, cloudflare or command; empty: none
+	DnsSecret     string                 `protobuf:"bytes,7,opt,name=dns_secret,json=dnsSecret,proto3" json:"dns_secret,omitempty"`       // name of the secret with its credentials
+	DnsServer     string                 `protobuf:"bytes,8,opt,name=dns_server,json=dnsServer,proto3" json:"dns_server,omitempty"`
+	Challenge     string                 `protobuf:"bytes,9,opt,name=challenge,proto3" json:"challenge,omitempty"` // dns; empty: HTTP, except for wildcards
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2313,6 +2351,48 @@ func (x *Issuer) GetEmail() string {
 func (x *Issuer) GetRoots() string {
 	if x != nil {
 		return x.Roots
+	}
+	return ""
+}
+
+func (x *Issuer) GetEabKeyId() string {
+	if x != nil {
+		return x.EabKeyId
+	}
+	return ""
+}
+
+func (x *Issuer) GetEabSecret() string {
+	if x != nil {
+		return x.EabSecret
+	}
+	return ""
+}
+
+func (x *Issuer) GetDnsProvider() string {
+	if x != nil {
+		return x.DnsProvider
+	}
+	return ""
+}
+
+func (x *Issuer) GetDnsSecret() string {
+	if x != nil {
+		return x.DnsSecret
+	}
+	return ""
+}
+
+func (x *Issuer) GetDnsServer() string {
+	if x != nil {
+		return x.DnsServer
+	}
+	return ""
+}
+
+func (x *Issuer) GetChallenge() string {
+	if x != nil {
+		return x.Challenge
 	}
 	return ""
 }
@@ -2389,7 +2469,7 @@ func (x *RouteInfo) GetCertificate() *CertificateInfo {
 // CertificateInfo describes the certificate of a host. It never has the key.
 type CertificateInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`   // pending, valid, expiring, expired, failed
+	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`   // pending, valid, incomplete, expiring, expired, failed
 	Issuer        string                 `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"` // where the next one comes from: an ACME directory, or cluster; empty: a secret
 	Secret        string                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
 	IssuedBy      string                 `protobuf:"bytes,4,opt,name=issued_by,json=issuedBy,proto3" json:"issued_by,omitempty"` // the name of the CA in the certificate; empty, like the next three: there is none
@@ -2521,8 +2601,9 @@ func (x *CertificateInfo) GetBehind() []string {
 
 type ListRoutesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`       // empty: any
-	Service       string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"` // ID or name; empty: any
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`                                      // empty: any
+	Service       string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`                                // ID or name; empty: any
+	WarningsOnly  bool                   `protobuf:"varint,3,opt,name=warnings_only,json=warningsOnly,proto3" json:"warnings_only,omitempty"` // leave out the routes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2571,10 +2652,18 @@ func (x *ListRoutesRequest) GetService() string {
 	return ""
 }
 
+func (x *ListRoutesRequest) GetWarningsOnly() bool {
+	if x != nil {
+		return x.WarningsOnly
+	}
+	return false
+}
+
 type ListRoutesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Routes        []*RouteInfo           `protobuf:"bytes,1,rep,name=routes,proto3" json:"routes,omitempty"` // by host, then path
-	Nodes         []string               `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`   // names of the proxy's ready nodes
+	Routes        []*RouteInfo           `protobuf:"bytes,1,rep,name=routes,proto3" json:"routes,omitempty"`     // by host, then path
+	Nodes         []string               `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`       // names of the proxy's ready nodes
+	Warnings      []string               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"` // settings that keep clients from routes or floating addresses, and what to do
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2619,6 +2708,13 @@ func (x *ListRoutesResponse) GetRoutes() []*RouteInfo {
 func (x *ListRoutesResponse) GetNodes() []string {
 	if x != nil {
 		return x.Nodes
+	}
+	return nil
+}
+
+func (x *ListRoutesResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -3378,9 +3474,10 @@ type Canary struct {
 	UnreadyMs     int64                  `protobuf:"varint,11,opt,name=unready_ms,json=unreadyMs,proto3" json:"unready_ms,omitempty"` // without ready replicas
 	Old           *CanaryCounts          `protobuf:"bytes,12,opt,name=old,proto3" json:"old,omitempty"`
 	New           *CanaryCounts          `protobuf:"bytes,13,opt,name=new,proto3" json:"new,omitempty"`
-	Message       string                 `protobuf:"bytes,14,opt,name=message,proto3" json:"message,omitempty"`  // why it has ended, or else how its last replica failed
-	Desired       int32                  `protobuf:"varint,15,opt,name=desired,proto3" json:"desired,omitempty"` // its replicas that are to run, counted by the leader
-	Running       int32                  `protobuf:"varint,16,opt,name=running,proto3" json:"running,omitempty"` // and those that do
+	Message       string                 `protobuf:"bytes,14,opt,name=message,proto3" json:"message,omitempty"`              // why it has ended, or else how its last replica failed
+	Desired       int32                  `protobuf:"varint,15,opt,name=desired,proto3" json:"desired,omitempty"`             // its replicas that are to run, counted by the leader
+	Running       int32                  `protobuf:"varint,16,opt,name=running,proto3" json:"running,omitempty"`             // and those that do
+	ByFile        bool                   `protobuf:"varint,17,opt,name=by_file,json=byFile,proto3" json:"by_file,omitempty"` // a stack file has begun it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3527,6 +3624,13 @@ func (x *Canary) GetRunning() int32 {
 	return 0
 }
 
+func (x *Canary) GetByFile() bool {
+	if x != nil {
+		return x.ByFile
+	}
+	return false
+}
+
 type CanaryCounts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Requests      uint64                 `protobuf:"varint,1,opt,name=requests,proto3" json:"requests,omitempty"`       // on routes
@@ -3534,6 +3638,7 @@ type CanaryCounts struct {
 	Connections   uint64                 `protobuf:"varint,3,opt,name=connections,proto3" json:"connections,omitempty"` // TCP connections that replicas accepted
 	Refused       uint64                 `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`         // those that they refused, reset or dropped
 	Failures      uint64                 `protobuf:"varint,5,opt,name=failures,proto3" json:"failures,omitempty"`       // replicas that crashed or failed their health check
+	Waiting       uint64                 `protobuf:"varint,6,opt,name=waiting,proto3" json:"waiting,omitempty"`         // only in reports: requests that have had no response for a second, and still wait
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3603,12 +3708,20 @@ func (x *CanaryCounts) GetFailures() uint64 {
 	return 0
 }
 
+func (x *CanaryCounts) GetWaiting() uint64 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
 // Makes an update begin a canary, or change the present one. The update's spec is the new version.
 type CanaryRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Percent       *int32                 `protobuf:"varint,1,opt,name=percent,proto3,oneof" json:"percent,omitempty"`             // absent: as it is, or 10
 	AutoMs        *int64                 `protobuf:"varint,2,opt,name=auto_ms,json=autoMs,proto3,oneof" json:"auto_ms,omitempty"` // absent: as it is, or 0
 	IfNeeded      bool                   `protobuf:"varint,3,opt,name=if_needed,json=ifNeeded,proto3" json:"if_needed,omitempty"` // an update that replaces no task is an ordinary one, instead of an error
+	End           bool                   `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`                           // the update is an ordinary one, and ends the canary
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3660,6 +3773,13 @@ func (x *CanaryRequest) GetAutoMs() int64 {
 func (x *CanaryRequest) GetIfNeeded() bool {
 	if x != nil {
 		return x.IfNeeded
+	}
+	return false
+}
+
+func (x *CanaryRequest) GetEnd() bool {
+	if x != nil {
+		return x.End
 	}
 	return false
 }
@@ -8124,21 +8244,22 @@ func (*RemoveNetworkResponse) Descriptor() ([]byte, []int) {
 
 // Address is a floating address.
 type Address struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Labels        map[string]string      `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Addrs         []string               `protobuf:"bytes,4,rep,name=addrs,proto3" json:"addrs,omitempty"`         // one IP address, or one of each family
-	Announce      string                 `protobuf:"bytes,5,opt,name=announce,proto3" json:"announce,omitempty"`   // arp (empty), route or command
-	Interface     string                 `protobuf:"bytes,6,opt,name=interface,proto3" json:"interface,omitempty"` // empty: the device whose subnet has the address
-	Constraints   []string               `protobuf:"bytes,7,rep,name=constraints,proto3" json:"constraints,omitempty"`
-	MoveTo        string                 `protobuf:"bytes,8,opt,name=move_to,json=moveTo,proto3" json:"move_to,omitempty"` // ID of the node that the last move named
-	Moves         uint64                 `protobuf:"varint,9,opt,name=moves,proto3" json:"moves,omitempty"`                // grows with each move
-	Version       uint64                 `protobuf:"varint,10,opt,name=version,proto3" json:"version,omitempty"`
-	CreatedMs     int64                  `protobuf:"varint,11,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	Status        *AddressStatus         `protobuf:"bytes,12,opt,name=status,proto3" json:"status,omitempty"` // told by the leader in ListAddresses
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Id              string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name            string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Labels          map[string]string      `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Addrs           []string               `protobuf:"bytes,4,rep,name=addrs,proto3" json:"addrs,omitempty"`         // one IP address, or one of each family
+	Announce        string                 `protobuf:"bytes,5,opt,name=announce,proto3" json:"announce,omitempty"`   // arp (empty), route or command
+	Interface       string                 `protobuf:"bytes,6,opt,name=interface,proto3" json:"interface,omitempty"` // empty: the device whose subnet has the address
+	Constraints     []string               `protobuf:"bytes,7,rep,name=constraints,proto3" json:"constraints,omitempty"`
+	MoveTo          string                 `protobuf:"bytes,8,opt,name=move_to,json=moveTo,proto3" json:"move_to,omitempty"` // ID of the node that the last move named
+	Moves           uint64                 `protobuf:"varint,9,opt,name=moves,proto3" json:"moves,omitempty"`                // grows with each move
+	Version         uint64                 `protobuf:"varint,10,opt,name=version,proto3" json:"version,omitempty"`
+	CreatedMs       int64                  `protobuf:"varint,11,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	Status          *AddressStatus         `protobuf:"bytes,12,opt,name=status,proto3" json:"status,omitempty"`                                             // told by the leader in ListAddresses
+	FailoverAfterMs int64                  `protobuf:"varint,13,opt,name=failover_after_ms,json=failoverAfterMs,proto3" json:"failover_after_ms,omitempty"` // how long its holder may be silent; 0: as short as possible
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Address) Reset() {
@@ -8253,6 +8374,13 @@ func (x *Address) GetStatus() *AddressStatus {
 		return x.Status
 	}
 	return nil
+}
+
+func (x *Address) GetFailoverAfterMs() int64 {
+	if x != nil {
+		return x.FailoverAfterMs
+	}
+	return 0
 }
 
 // AddressStatus is what the nodes last reported of a floating address. It names nodes and services.
@@ -9545,8 +9673,9 @@ type UpdateServiceRequest struct {
 	Replicas      *int32                 `protobuf:"varint,4,opt,name=replicas,proto3,oneof" json:"replicas,omitempty"` // scale
 	Rollback      bool                   `protobuf:"varint,5,opt,name=rollback,proto3" json:"rollback,omitempty"`       // to the previous spec; during a canary: end it
 	Canary        *CanaryRequest         `protobuf:"bytes,95,opt,name=canary,proto3" json:"canary,omitempty"`
-	Promote       bool                   `protobuf:"varint,96,opt,name=promote,proto3" json:"promote,omitempty"`    // finish the update that a canary began
-	Rebalance     bool                   `protobuf:"varint,6,opt,name=rebalance,proto3" json:"rebalance,omitempty"` // have replicas replaced until they are spread as new ones would be
+	Promote       bool                   `protobuf:"varint,96,opt,name=promote,proto3" json:"promote,omitempty"`                       // finish the update that a canary began
+	Rebalance     bool                   `protobuf:"varint,6,opt,name=rebalance,proto3" json:"rebalance,omitempty"`                    // have replicas replaced until they are spread as new ones would be
+	RoutesFrom    []string               `protobuf:"bytes,7,rep,name=routes_from,json=routesFrom,proto3" json:"routes_from,omitempty"` // services that lose the routes of spec in the same step
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9635,6 +9764,13 @@ func (x *UpdateServiceRequest) GetRebalance() bool {
 		return x.Rebalance
 	}
 	return false
+}
+
+func (x *UpdateServiceRequest) GetRoutesFrom() []string {
+	if x != nil {
+		return x.RoutesFrom
+	}
+	return nil
 }
 
 type UpdateServiceResponse struct {
@@ -15783,6 +15919,7 @@ type RouteStatsResponse struct {
 	Routes          []*RouteStatsResponse_Route `protobuf:"bytes,1,rep,name=routes,proto3" json:"routes,omitempty"`                                                    // those that had requests
 	LatencyBoundsUs []uint64                    `protobuf:"varint,2,rep,packed,name=latency_bounds_us,json=latencyBoundsUs,proto3" json:"latency_bounds_us,omitempty"` // upper bounds, ascending
 	Serving         bool                        `protobuf:"varint,3,opt,name=serving,proto3" json:"serving,omitempty"`                                                 // the node's proxy accepts connections
+	Leaving         uint32                      `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`                                                 // clients that are still connected at floating addresses which the node has given up
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -15836,6 +15973,13 @@ func (x *RouteStatsResponse) GetServing() bool {
 		return x.Serving
 	}
 	return false
+}
+
+func (x *RouteStatsResponse) GetLeaving() uint32 {
+	if x != nil {
+		return x.Leaving
+	}
+	return 0
 }
 
 type FlowsRequest struct {
@@ -22286,6 +22430,7 @@ type ProxyCertificatesResponse_Host struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Chain         []byte                 `protobuf:"bytes,2,opt,name=chain,proto3" json:"chain,omitempty"` // PEM; empty: it has no certificate
 	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Logins        map[string][]byte      `protobuf:"bytes,4,rep,name=logins,proto3" json:"logins,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the secrets of its basic auth, by name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -22341,6 +22486,13 @@ func (x *ProxyCertificatesResponse_Host) GetKey() []byte {
 	return nil
 }
 
+func (x *ProxyCertificatesResponse_Host) GetLogins() map[string][]byte {
+	if x != nil {
+		return x.Logins
+	}
+	return nil
+}
+
 type ProxyChallengesResponse_Challenge struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Host             string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
@@ -22352,7 +22504,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22364,7 +22516,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22411,7 +22563,7 @@ type NameScope_Private struct {
 
 func (x *NameScope_Private) Reset() {
 	*x = NameScope_Private{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22423,7 +22575,7 @@ func (x *NameScope_Private) String() string {
 func (*NameScope_Private) ProtoMessage() {}
 
 func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22463,7 +22615,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22475,7 +22627,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22517,7 +22669,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22529,7 +22681,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22585,7 +22737,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22597,7 +22749,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22651,7 +22803,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22663,7 +22815,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22704,7 +22856,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22716,7 +22868,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22769,7 +22921,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22781,7 +22933,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22859,7 +23011,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22871,7 +23023,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22931,7 +23083,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22943,7 +23095,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23008,7 +23160,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23020,7 +23172,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23082,7 +23234,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23094,7 +23246,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23137,7 +23289,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23149,7 +23301,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23208,7 +23360,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23220,7 +23372,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23300,7 +23452,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23312,7 +23464,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23377,7 +23529,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23389,7 +23541,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23459,7 +23611,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23471,7 +23623,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23545,7 +23697,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23557,7 +23709,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23734,7 +23886,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23746,7 +23898,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23803,7 +23955,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23815,7 +23967,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23877,7 +24029,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23889,7 +24041,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23939,7 +24091,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23951,7 +24103,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24025,7 +24177,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24037,7 +24189,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24168,7 +24320,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24180,7 +24332,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24225,7 +24377,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24237,7 +24389,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24312,7 +24464,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24324,7 +24476,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24368,7 +24520,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24380,7 +24532,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24453,7 +24605,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24465,7 +24617,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24794,22 +24946,36 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06egress\x18F \x01(\tR\x06egress\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbf\x01\n" +
 	"\x05Route\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x12\n" +
 	"\x04http\x18\x04 \x01(\bR\x04http\x12\x16\n" +
 	"\x06secret\x18\x05 \x01(\tR\x06secret\x12\x16\n" +
-	"\x06issuer\x18\x06 \x01(\tR\x06issuer\"H\n" +
+	"\x06issuer\x18\x06 \x01(\tR\x06issuer\x12\x1c\n" +
+	"\tchallenge\x18\a \x01(\tR\tchallenge\x12\x18\n" +
+	"\aoptions\x18\b \x01(\tR\aoptions\"\x89\x01\n" +
 	"\x05Proxy\x12 \n" +
 	"\vconstraints\x18\x01 \x03(\tR\vconstraints\x12\x1d\n" +
 	"\n" +
-	"access_log\x18\x02 \x01(\bR\taccessLog\"R\n" +
+	"access_log\x18\x02 \x01(\bR\taccessLog\x12\x18\n" +
+	"\atrusted\x18\x03 \x03(\tR\atrusted\x12%\n" +
+	"\x0eproxy_protocol\x18\x04 \x01(\bR\rproxyProtocol\"\x8e\x02\n" +
 	"\x06Issuer\x12\x1c\n" +
 	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x14\n" +
 	"\x05email\x18\x02 \x01(\tR\x05email\x12\x14\n" +
-	"\x05roots\x18\x03 \x01(\tR\x05roots\"\xa8\x01\n" +
+	"\x05roots\x18\x03 \x01(\tR\x05roots\x12\x1c\n" +
+	"\n" +
+	"eab_key_id\x18\x04 \x01(\tR\beabKeyId\x12\x1d\n" +
+	"\n" +
+	"eab_secret\x18\x05 \x01(\tR\teabSecret\x12!\n" +
+	"\fdns_provider\x18\x06 \x01(\tR\vdnsProvider\x12\x1d\n" +
+	"\n" +
+	"dns_secret\x18\a \x01(\tR\tdnsSecret\x12\x1d\n" +
+	"\n" +
+	"dns_server\x18\b \x01(\tR\tdnsServer\x12\x1c\n" +
+	"\tchallenge\x18\t \x01(\tR\tchallenge\"\xa8\x01\n" +
 	"\tRouteInfo\x12%\n" +
 	"\x05route\x18\x01 \x01(\v2\x0f.shoal.v1.RouteR\x05route\x12\x1d\n" +
 	"\n" +
@@ -24830,13 +24996,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bfailures\x18\n" +
 	" \x01(\x05R\bfailures\x12\x1a\n" +
 	"\bordering\x18\v \x01(\bR\bordering\x12\x16\n" +
-	"\x06behind\x18\f \x03(\tR\x06behind\"A\n" +
+	"\x06behind\x18\f \x03(\tR\x06behind\"f\n" +
 	"\x11ListRoutesRequest\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"W\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\x12#\n" +
+	"\rwarnings_only\x18\x03 \x01(\bR\fwarningsOnly\"s\n" +
 	"\x12ListRoutesResponse\x12+\n" +
 	"\x06routes\x18\x01 \x03(\v2\x13.shoal.v1.RouteInfoR\x06routes\x12\x14\n" +
-	"\x05nodes\x18\x02 \x03(\tR\x05nodes\"'\n" +
+	"\x05nodes\x18\x02 \x03(\tR\x05nodes\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"'\n" +
 	"\x11RenewRouteRequest\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\"\x14\n" +
 	"\x12RenewRouteResponse\"\x12\n" +
@@ -24858,15 +25026,19 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x18ProxyCertificatesRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12\x18\n" +
-	"\aserving\x18\x03 \x01(\bR\aserving\"\xc7\x01\n" +
+	"\aserving\x18\x03 \x01(\bR\aserving\"\xd1\x02\n" +
 	"\x19ProxyCertificatesResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
 	"\x03all\x18\x02 \x01(\bR\x03all\x12>\n" +
-	"\x05hosts\x18\x03 \x03(\v2(.shoal.v1.ProxyCertificatesResponse.HostR\x05hosts\x1aB\n" +
+	"\x05hosts\x18\x03 \x03(\v2(.shoal.v1.ProxyCertificatesResponse.HostR\x05hosts\x1a\xcb\x01\n" +
 	"\x04Host\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05chain\x18\x02 \x01(\fR\x05chain\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\fR\x03key\",\n" +
+	"\x03key\x18\x03 \x01(\fR\x03key\x12L\n" +
+	"\x06logins\x18\x04 \x03(\v24.shoal.v1.ProxyCertificatesResponse.Host.LoginsEntryR\x06logins\x1a9\n" +
+	"\vLoginsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\",\n" +
 	"\x16ProxyChallengesRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\"\xca\x01\n" +
 	"\x17ProxyChallengesResponse\x12K\n" +
@@ -24891,7 +25063,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x11max_failure_ratio\x18\x04 \x01(\x01R\x0fmaxFailureRatio\x12%\n" +
 	"\x0efailure_action\x18\x05 \x01(\tR\rfailureAction\x12\x14\n" +
 	"\x05order\x18\x06 \x01(\tR\x05order\x12\x18\n" +
-	"\aoverlap\x18\a \x01(\bR\aoverlap\"\xdc\x03\n" +
+	"\aoverlap\x18\a \x01(\bR\aoverlap\"\xf5\x03\n" +
 	"\x06Canary\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x18\n" +
 	"\apercent\x18\x02 \x01(\x05R\apercent\x12\x16\n" +
@@ -24911,17 +25083,20 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x03new\x18\r \x01(\v2\x16.shoal.v1.CanaryCountsR\x03new\x12\x18\n" +
 	"\amessage\x18\x0e \x01(\tR\amessage\x12\x18\n" +
 	"\adesired\x18\x0f \x01(\x05R\adesired\x12\x18\n" +
-	"\arunning\x18\x10 \x01(\x05R\arunning\"\x9a\x01\n" +
+	"\arunning\x18\x10 \x01(\x05R\arunning\x12\x17\n" +
+	"\aby_file\x18\x11 \x01(\bR\x06byFile\"\xb4\x01\n" +
 	"\fCanaryCounts\x12\x1a\n" +
 	"\brequests\x18\x01 \x01(\x04R\brequests\x12\x16\n" +
 	"\x06errors\x18\x02 \x01(\x04R\x06errors\x12 \n" +
 	"\vconnections\x18\x03 \x01(\x04R\vconnections\x12\x18\n" +
 	"\arefused\x18\x04 \x01(\x04R\arefused\x12\x1a\n" +
-	"\bfailures\x18\x05 \x01(\x04R\bfailures\"\x81\x01\n" +
+	"\bfailures\x18\x05 \x01(\x04R\bfailures\x12\x18\n" +
+	"\awaiting\x18\x06 \x01(\x04R\awaiting\"\x93\x01\n" +
 	"\rCanaryRequest\x12\x1d\n" +
 	"\apercent\x18\x01 \x01(\x05H\x00R\apercent\x88\x01\x01\x12\x1c\n" +
 	"\aauto_ms\x18\x02 \x01(\x03H\x01R\x06autoMs\x88\x01\x01\x12\x1b\n" +
-	"\tif_needed\x18\x03 \x01(\bR\bifNeededB\n" +
+	"\tif_needed\x18\x03 \x01(\bR\bifNeeded\x12\x10\n" +
+	"\x03end\x18\x04 \x01(\bR\x03endB\n" +
 	"\n" +
 	"\b_percentB\n" +
 	"\n" +
@@ -25346,7 +25521,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bnetworks\x18\x01 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\"(\n" +
 	"\x14RemoveNetworkRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\"\x17\n" +
-	"\x15RemoveNetworkResponse\"\xaa\x03\n" +
+	"\x15RemoveNetworkResponse\"\xd6\x03\n" +
 	"\aAddress\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x125\n" +
@@ -25361,7 +25536,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	" \x01(\x04R\aversion\x12\x1d\n" +
 	"\n" +
 	"created_ms\x18\v \x01(\x03R\tcreatedMs\x12/\n" +
-	"\x06status\x18\f \x01(\v2\x17.shoal.v1.AddressStatusR\x06status\x1a9\n" +
+	"\x06status\x18\f \x01(\v2\x17.shoal.v1.AddressStatusR\x06status\x12*\n" +
+	"\x11failover_after_ms\x18\r \x01(\x03R\x0ffailoverAfterMs\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\x02\n" +
@@ -25454,7 +25630,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04spec\x18\x01 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\"D\n" +
 	"\x15CreateServiceResponse\x12+\n" +
-	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"\xa0\x02\n" +
+	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"\xc1\x02\n" +
 	"\x14UpdateServiceRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12)\n" +
@@ -25463,7 +25639,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\brollback\x18\x05 \x01(\bR\brollback\x12/\n" +
 	"\x06canary\x18_ \x01(\v2\x17.shoal.v1.CanaryRequestR\x06canary\x12\x18\n" +
 	"\apromote\x18` \x01(\bR\apromote\x12\x1c\n" +
-	"\trebalance\x18\x06 \x01(\bR\trebalanceB\v\n" +
+	"\trebalance\x18\x06 \x01(\bR\trebalance\x12\x1f\n" +
+	"\vroutes_from\x18\a \x03(\tR\n" +
+	"routesFromB\v\n" +
 	"\t_replicas\"D\n" +
 	"\x15UpdateServiceResponse\x12+\n" +
 	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\")\n" +
@@ -25994,11 +26172,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"sent_bytes\x18\a \x01(\x04R\tsentBytes\"-\n" +
 	"\x11RouteStatsRequest\x12\x18\n" +
-	"\aservice\x18\x01 \x01(\tR\aservice\"\x9b\x03\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\"\xb5\x03\n" +
 	"\x12RouteStatsResponse\x12:\n" +
 	"\x06routes\x18\x01 \x03(\v2\".shoal.v1.RouteStatsResponse.RouteR\x06routes\x12*\n" +
 	"\x11latency_bounds_us\x18\x02 \x03(\x04R\x0flatencyBoundsUs\x12\x18\n" +
-	"\aserving\x18\x03 \x01(\bR\aserving\x1a\x82\x02\n" +
+	"\aserving\x18\x03 \x01(\bR\aserving\x12\x18\n" +
+	"\aleaving\x18\x04 \x01(\rR\aleaving\x1a\x82\x02\n" +
 	"\x05Route\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x14\n" +
 	"\x05route\x18\x02 \x01(\tR\x05route\x12L\n" +
@@ -26770,7 +26949,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 394)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 395)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -27112,61 +27291,62 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	nil,                                       // 337: shoal.v1.Mount.DriverOptsEntry
 	nil,                                       // 338: shoal.v1.ServiceSpec.LabelsEntry
 	(*ProxyCertificatesResponse_Host)(nil),    // 339: shoal.v1.ProxyCertificatesResponse.Host
-	(*ProxyChallengesResponse_Challenge)(nil), // 340: shoal.v1.ProxyChallengesResponse.Challenge
-	(*NameScope_Private)(nil),                 // 341: shoal.v1.NameScope.Private
-	nil,                                       // 342: shoal.v1.Cause.ArgsEntry
-	nil,                                       // 343: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                       // 344: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                       // 345: shoal.v1.User.QuotaEntry
-	nil,                                       // 346: shoal.v1.User.UsedEntry
-	nil,                                       // 347: shoal.v1.UpdateUserRequest.SetQuotaEntry
-	nil,                                       // 348: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                       // 349: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                       // 350: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                       // 351: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	nil,                                       // 352: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),            // 353: shoal.v1.AddressStatus.Obstacle
-	nil,                                       // 354: shoal.v1.Event.AttributesEntry
-	nil,                                       // 355: shoal.v1.Attached.LabelsEntry
-	nil,                                       // 356: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),               // 357: shoal.v1.ShowCAResponse.Root
-	nil,                                       // 358: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil),       // 359: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),         // 360: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 361: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 362: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 363: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 364: shoal.v1.ReportRequest.CanaryCountsEntry
-	(*ReportRequest_Fault)(nil),               // 365: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil),       // 366: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 367: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 368: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 369: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 370: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 371: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 372: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 373: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 374: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),                // 375: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 376: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),                // 377: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 378: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 379: shoal.v1.StatsResponse.Machine
-	nil,                                       // 380: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 381: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 382: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 383: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 384: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 385: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 386: shoal.v1.ChangesResponse.Change
-	nil,                                       // 387: shoal.v1.Image.LabelsEntry
-	nil,                                       // 388: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 389: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 390: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 391: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 392: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),              // 393: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 394: shoal.v1.DoctorResponse.Object
+	nil,                                       // 340: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	(*ProxyChallengesResponse_Challenge)(nil), // 341: shoal.v1.ProxyChallengesResponse.Challenge
+	(*NameScope_Private)(nil),                 // 342: shoal.v1.NameScope.Private
+	nil,                                       // 343: shoal.v1.Cause.ArgsEntry
+	nil,                                       // 344: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                       // 345: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                       // 346: shoal.v1.User.QuotaEntry
+	nil,                                       // 347: shoal.v1.User.UsedEntry
+	nil,                                       // 348: shoal.v1.UpdateUserRequest.SetQuotaEntry
+	nil,                                       // 349: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                       // 350: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                       // 351: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                       // 352: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	nil,                                       // 353: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),            // 354: shoal.v1.AddressStatus.Obstacle
+	nil,                                       // 355: shoal.v1.Event.AttributesEntry
+	nil,                                       // 356: shoal.v1.Attached.LabelsEntry
+	nil,                                       // 357: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),               // 358: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 359: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil),       // 360: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),         // 361: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 362: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 363: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 364: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 365: shoal.v1.ReportRequest.CanaryCountsEntry
+	(*ReportRequest_Fault)(nil),               // 366: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil),       // 367: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 368: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 369: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 370: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 371: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 372: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 373: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 374: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 375: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),                // 376: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 377: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),                // 378: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 379: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 380: shoal.v1.StatsResponse.Machine
+	nil,                                       // 381: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 382: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 383: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 384: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 385: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 386: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 387: shoal.v1.ChangesResponse.Change
+	nil,                                       // 388: shoal.v1.Image.LabelsEntry
+	nil,                                       // 389: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 390: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 391: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 392: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 393: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),              // 394: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 395: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	329, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
@@ -27203,7 +27383,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	19,  // 31: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
 	20,  // 32: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
 	339, // 33: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	340, // 34: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	341, // 34: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
 	17,  // 35: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
 	40,  // 36: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
 	40,  // 37: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
@@ -27216,8 +27396,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	42,  // 44: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
 	39,  // 45: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
 	45,  // 46: shoal.v1.Service.names:type_name -> shoal.v1.NameScope
-	341, // 47: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
-	342, // 48: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	342, // 47: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
+	343, // 48: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
 	46,  // 49: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
 	46,  // 50: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
 	8,   // 51: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
@@ -27228,8 +27408,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	51,  // 56: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
 	47,  // 57: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
 	46,  // 58: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
-	343, // 59: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	344, // 60: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	344, // 59: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	345, // 60: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	2,   // 61: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	47,  // 62: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
 	53,  // 63: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
@@ -27239,15 +27419,15 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	135, // 67: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
 	137, // 68: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
 	67,  // 69: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	345, // 70: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
-	346, // 71: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
+	346, // 70: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
+	347, // 71: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
 	65,  // 72: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
 	66,  // 73: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
 	65,  // 74: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
 	78,  // 75: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
 	65,  // 76: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
 	66,  // 77: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	347, // 78: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
+	348, // 78: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
 	65,  // 79: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
 	78,  // 80: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
 	65,  // 81: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
@@ -27267,15 +27447,15 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	52,  // 95: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
 	1,   // 96: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
 	54,  // 97: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	348, // 98: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	349, // 99: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	350, // 100: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	351, // 101: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	349, // 98: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	350, // 99: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	351, // 100: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	352, // 101: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
 	1,   // 102: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 103: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	352, // 104: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	353, // 104: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
 	103, // 105: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	353, // 106: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	354, // 106: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
 	102, // 107: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
 	102, // 108: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
 	102, // 109: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
@@ -27294,7 +27474,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	217, // 122: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
 	112, // 123: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
 	153, // 124: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	354, // 125: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	355, // 125: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
 	46,  // 126: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
 	17,  // 127: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
 	44,  // 128: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
@@ -27322,11 +27502,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	139, // 150: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
 	141, // 151: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
 	52,  // 152: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	355, // 153: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	356, // 153: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
 	6,   // 154: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
 	52,  // 155: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
 	54,  // 156: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	356, // 157: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	357, // 157: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
 	54,  // 158: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
 	54,  // 159: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
 	55,  // 160: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
@@ -27341,11 +27521,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	162, // 169: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
 	165, // 170: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
 	54,  // 171: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	357, // 172: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	357, // 173: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	358, // 172: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	358, // 173: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
 	11,  // 174: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
 	11,  // 175: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	358, // 176: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	359, // 176: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
 	11,  // 177: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
 	11,  // 178: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
 	11,  // 179: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
@@ -27358,7 +27538,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	17,  // 186: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
 	41,  // 187: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
 	194, // 188: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	359, // 189: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	360, // 189: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
 	52,  // 190: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
 	1,   // 191: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
 	44,  // 192: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
@@ -27366,366 +27546,367 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	55,  // 194: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
 	19,  // 195: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
 	199, // 196: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	360, // 197: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	361, // 197: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
 	102, // 198: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
 	200, // 199: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
 	5,   // 200: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	361, // 201: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	365, // 202: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	362, // 203: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	362, // 201: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	366, // 202: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	363, // 203: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
 	2,   // 204: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	202, // 205: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	363, // 206: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	364, // 207: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	364, // 206: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	365, // 207: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
 	104, // 208: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	365, // 209: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	366, // 210: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	366, // 209: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	367, // 210: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
 	206, // 211: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
 	206, // 212: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
 	213, // 213: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
 	214, // 214: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
 	215, // 215: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	368, // 216: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	367, // 217: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	369, // 216: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	368, // 217: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
 	214, // 218: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
 	213, // 219: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	369, // 220: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	370, // 220: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
 	214, // 221: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	371, // 222: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	370, // 223: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	372, // 222: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	371, // 223: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
 	213, // 224: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	372, // 225: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	373, // 226: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	373, // 225: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	374, // 226: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
 	228, // 227: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
 	232, // 228: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
 	47,  // 229: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	375, // 230: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	376, // 230: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
 	232, // 231: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
 	46,  // 232: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
 	52,  // 233: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
 	238, // 234: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
 	1,   // 235: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
 	52,  // 236: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	376, // 237: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	377, // 237: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
 	46,  // 238: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
 	122, // 239: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	377, // 240: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	378, // 241: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	379, // 242: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	382, // 243: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	383, // 244: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	384, // 245: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	385, // 246: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	378, // 240: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	379, // 241: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	380, // 242: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	383, // 243: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	384, // 244: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	385, // 245: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	386, // 246: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
 	255, // 247: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
 	46,  // 248: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
 	12,  // 249: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	386, // 250: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	387, // 250: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
 	50,  // 251: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	387, // 252: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	388, // 252: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
 	278, // 253: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
 	283, // 254: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
 	46,  // 255: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
 	283, // 256: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
 	278, // 257: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	388, // 258: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	389, // 259: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	389, // 258: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	390, // 259: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
 	302, // 260: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
 	213, // 261: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	390, // 262: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	391, // 263: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	391, // 262: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	392, // 263: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
 	302, // 264: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	392, // 265: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	393, // 265: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
 	54,  // 266: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
 	320, // 267: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
 	54,  // 268: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
 	54,  // 269: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
 	54,  // 270: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
 	54,  // 271: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	393, // 272: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	394, // 273: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	50,  // 274: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	47,  // 275: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	40,  // 276: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	46,  // 277: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	374, // 278: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	380, // 279: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	381, // 280: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	255, // 281: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 282: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	46,  // 283: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	96,  // 284: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	98,  // 285: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	100, // 286: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	115, // 287: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	117, // 288: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	105, // 289: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	107, // 290: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	109, // 291: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	111, // 292: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	113, // 293: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	123, // 294: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	125, // 295: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	127, // 296: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	129, // 297: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	131, // 298: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	133, // 299: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	135, // 300: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	137, // 301: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	139, // 302: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	141, // 303: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	180, // 304: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	182, // 305: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	184, // 306: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	186, // 307: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	188, // 308: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	190, // 309: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	192, // 310: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	216, // 311: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	218, // 312: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	23,  // 313: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	25,  // 314: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	27,  // 315: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	29,  // 316: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	31,  // 317: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	33,  // 318: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	35,  // 319: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	195, // 320: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	152, // 321: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	154, // 322: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	156, // 323: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	121, // 324: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	119, // 325: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	57,  // 326: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	61,  // 327: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	168, // 328: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	170, // 329: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	172, // 330: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	176, // 331: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 332: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	59,  // 333: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	174, // 334: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	276, // 335: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	68,  // 336: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	70,  // 337: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	72,  // 338: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	74,  // 339: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	76,  // 340: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	77,  // 341: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	79,  // 342: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	81,  // 343: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	87,  // 344: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	83,  // 345: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	89,  // 346: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	91,  // 347: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	94,  // 348: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	163, // 349: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	166, // 350: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	158, // 351: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	160, // 352: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	178, // 353: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	197, // 354: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	201, // 355: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	204, // 356: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	211, // 357: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	207, // 358: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	209, // 359: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	220, // 360: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	142, // 361: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	144, // 362: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	146, // 363: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	148, // 364: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	63,  // 365: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	279, // 366: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	281, // 367: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	284, // 368: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	286, // 369: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	288, // 370: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	289, // 371: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	291, // 372: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	293, // 373: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	295, // 374: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	297, // 375: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	299, // 376: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	300, // 377: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	241, // 378: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	243, // 379: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	303, // 380: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	305, // 381: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	307, // 382: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	309, // 383: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	311, // 384: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	313, // 385: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	249, // 386: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	250, // 387: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	256, // 388: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	258, // 389: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	253, // 390: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	274, // 391: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	260, // 392: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	262, // 393: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	264, // 394: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	266, // 395: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	268, // 396: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	270, // 397: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	272, // 398: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	234, // 399: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	236, // 400: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	121, // 401: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	239, // 402: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	245, // 403: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	247, // 404: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	229, // 405: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	230, // 406: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	226, // 407: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	222, // 408: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	224, // 409: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	327, // 410: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	318, // 411: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	321, // 412: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	323, // 413: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	325, // 414: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	327, // 415: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	316, // 416: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	315, // 417: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	97,  // 418: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	99,  // 419: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	101, // 420: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	116, // 421: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	118, // 422: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	106, // 423: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	108, // 424: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	110, // 425: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	112, // 426: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	114, // 427: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	124, // 428: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	126, // 429: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	128, // 430: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	130, // 431: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	132, // 432: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	134, // 433: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	136, // 434: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	138, // 435: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	140, // 436: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	151, // 437: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	181, // 438: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	183, // 439: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	185, // 440: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	187, // 441: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	189, // 442: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	191, // 443: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	193, // 444: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	217, // 445: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	219, // 446: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	24,  // 447: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	26,  // 448: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	28,  // 449: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	30,  // 450: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	32,  // 451: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	34,  // 452: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	36,  // 453: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	196, // 454: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	153, // 455: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	155, // 456: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	157, // 457: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	122, // 458: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	120, // 459: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	58,  // 460: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	62,  // 461: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	169, // 462: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	171, // 463: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	173, // 464: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	177, // 465: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 466: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	60,  // 467: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	175, // 468: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	277, // 469: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	69,  // 470: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	71,  // 471: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	73,  // 472: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	75,  // 473: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	78,  // 474: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	78,  // 475: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	80,  // 476: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	82,  // 477: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	88,  // 478: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	84,  // 479: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	90,  // 480: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	92,  // 481: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	95,  // 482: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	164, // 483: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	167, // 484: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	159, // 485: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	161, // 486: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	179, // 487: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	198, // 488: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	203, // 489: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	205, // 490: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	212, // 491: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	208, // 492: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	210, // 493: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	221, // 494: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	143, // 495: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	145, // 496: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	147, // 497: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	149, // 498: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	64,  // 499: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	280, // 500: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	282, // 501: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	285, // 502: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	287, // 503: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	290, // 504: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	290, // 505: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	292, // 506: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	294, // 507: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	296, // 508: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	298, // 509: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	282, // 510: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	301, // 511: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	242, // 512: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	244, // 513: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	304, // 514: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	306, // 515: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	308, // 516: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	310, // 517: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	312, // 518: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	314, // 519: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	252, // 520: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	251, // 521: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	257, // 522: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	259, // 523: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	254, // 524: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	275, // 525: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	261, // 526: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	263, // 527: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	265, // 528: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	267, // 529: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	269, // 530: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	271, // 531: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	273, // 532: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	235, // 533: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	237, // 534: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	122, // 535: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	240, // 536: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	246, // 537: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	248, // 538: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	233, // 539: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	231, // 540: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	227, // 541: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	223, // 542: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	225, // 543: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	328, // 544: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	319, // 545: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	322, // 546: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	324, // 547: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	326, // 548: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	328, // 549: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	317, // 550: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	322, // 551: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	418, // [418:552] is the sub-list for method output_type
-	284, // [284:418] is the sub-list for method input_type
-	284, // [284:284] is the sub-list for extension type_name
-	284, // [284:284] is the sub-list for extension extendee
-	0,   // [0:284] is the sub-list for field type_name
+	394, // 272: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	395, // 273: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	340, // 274: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	50,  // 275: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	47,  // 276: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	40,  // 277: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	46,  // 278: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	375, // 279: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	381, // 280: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	382, // 281: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	255, // 282: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 283: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	46,  // 284: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	96,  // 285: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	98,  // 286: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	100, // 287: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	115, // 288: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	117, // 289: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	105, // 290: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	107, // 291: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	109, // 292: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	111, // 293: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	113, // 294: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	123, // 295: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	125, // 296: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	127, // 297: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	129, // 298: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	131, // 299: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	133, // 300: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	135, // 301: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	137, // 302: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	139, // 303: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	141, // 304: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	180, // 305: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	182, // 306: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	184, // 307: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	186, // 308: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	188, // 309: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	190, // 310: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	192, // 311: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	216, // 312: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	218, // 313: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	23,  // 314: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	25,  // 315: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	27,  // 316: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	29,  // 317: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	31,  // 318: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	33,  // 319: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	35,  // 320: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	195, // 321: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	152, // 322: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	154, // 323: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	156, // 324: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	121, // 325: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	119, // 326: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	57,  // 327: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	61,  // 328: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	168, // 329: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	170, // 330: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	172, // 331: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	176, // 332: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 333: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	59,  // 334: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	174, // 335: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	276, // 336: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	68,  // 337: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	70,  // 338: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	72,  // 339: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	74,  // 340: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	76,  // 341: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	77,  // 342: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	79,  // 343: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	81,  // 344: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	87,  // 345: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	83,  // 346: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	89,  // 347: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	91,  // 348: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	94,  // 349: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	163, // 350: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	166, // 351: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	158, // 352: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	160, // 353: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	178, // 354: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	197, // 355: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	201, // 356: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	204, // 357: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	211, // 358: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	207, // 359: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	209, // 360: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	220, // 361: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	142, // 362: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	144, // 363: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	146, // 364: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	148, // 365: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	63,  // 366: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	279, // 367: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	281, // 368: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	284, // 369: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	286, // 370: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	288, // 371: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	289, // 372: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	291, // 373: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	293, // 374: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	295, // 375: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	297, // 376: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	299, // 377: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	300, // 378: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	241, // 379: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	243, // 380: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	303, // 381: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	305, // 382: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	307, // 383: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	309, // 384: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	311, // 385: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	313, // 386: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	249, // 387: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	250, // 388: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	256, // 389: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	258, // 390: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	253, // 391: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	274, // 392: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	260, // 393: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	262, // 394: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	264, // 395: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	266, // 396: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	268, // 397: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	270, // 398: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	272, // 399: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	234, // 400: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	236, // 401: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	121, // 402: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	239, // 403: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	245, // 404: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	247, // 405: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	229, // 406: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	230, // 407: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	226, // 408: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	222, // 409: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	224, // 410: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	327, // 411: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	318, // 412: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	321, // 413: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	323, // 414: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	325, // 415: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	327, // 416: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	316, // 417: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	315, // 418: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	97,  // 419: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	99,  // 420: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	101, // 421: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	116, // 422: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	118, // 423: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	106, // 424: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	108, // 425: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	110, // 426: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	112, // 427: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	114, // 428: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	124, // 429: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	126, // 430: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	128, // 431: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	130, // 432: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	132, // 433: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	134, // 434: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	136, // 435: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	138, // 436: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	140, // 437: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	151, // 438: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	181, // 439: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	183, // 440: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	185, // 441: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	187, // 442: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	189, // 443: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	191, // 444: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	193, // 445: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	217, // 446: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	219, // 447: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	24,  // 448: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	26,  // 449: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	28,  // 450: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	30,  // 451: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	32,  // 452: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	34,  // 453: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	36,  // 454: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	196, // 455: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	153, // 456: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	155, // 457: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	157, // 458: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	122, // 459: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	120, // 460: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	58,  // 461: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	62,  // 462: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	169, // 463: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	171, // 464: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	173, // 465: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	177, // 466: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 467: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	60,  // 468: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	175, // 469: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	277, // 470: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	69,  // 471: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	71,  // 472: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	73,  // 473: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	75,  // 474: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	78,  // 475: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	78,  // 476: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	80,  // 477: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	82,  // 478: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	88,  // 479: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	84,  // 480: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	90,  // 481: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	92,  // 482: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	95,  // 483: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	164, // 484: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	167, // 485: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	159, // 486: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	161, // 487: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	179, // 488: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	198, // 489: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	203, // 490: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	205, // 491: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	212, // 492: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	208, // 493: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	210, // 494: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	221, // 495: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	143, // 496: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	145, // 497: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	147, // 498: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	149, // 499: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	64,  // 500: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	280, // 501: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	282, // 502: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	285, // 503: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	287, // 504: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	290, // 505: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	290, // 506: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	292, // 507: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	294, // 508: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	296, // 509: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	298, // 510: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	282, // 511: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	301, // 512: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	242, // 513: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	244, // 514: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	304, // 515: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	306, // 516: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	308, // 517: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	310, // 518: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	312, // 519: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	314, // 520: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	252, // 521: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	251, // 522: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	257, // 523: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	259, // 524: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	254, // 525: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	275, // 526: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	261, // 527: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	263, // 528: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	265, // 529: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	267, // 530: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	269, // 531: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	271, // 532: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	273, // 533: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	235, // 534: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	237, // 535: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	122, // 536: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	240, // 537: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	246, // 538: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	248, // 539: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	233, // 540: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	231, // 541: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	227, // 542: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	223, // 543: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	225, // 544: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	328, // 545: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	319, // 546: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	322, // 547: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	324, // 548: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	326, // 549: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	328, // 550: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	317, // 551: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	322, // 552: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	419, // [419:553] is the sub-list for method output_type
+	285, // [285:419] is the sub-list for method input_type
+	285, // [285:285] is the sub-list for extension type_name
+	285, // [285:285] is the sub-list for extension extendee
+	0,   // [0:285] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -27782,14 +27963,14 @@ func file_shoal_v1_shoal_proto_init() {
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[376].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[377].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   394,
+			NumMessages:   395,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

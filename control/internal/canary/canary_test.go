@@ -40,6 +40,9 @@ func TestJudge(t *testing.T) {
 		{"little traffic", requests(0, 27), requests(0, 3), full, 0, up, "too little traffic"},
 		{"little traffic that fails", requests(0, 9), requests(1, 1), full, 0, back, "1 of 1"},
 		{"none of much traffic", requests(0, 5000), counts{}, full, 0, back, "untested"},
+		{"none of little traffic", requests(0, 9), counts{Connections: 90}, full, 0, wait, ""},
+		{"none for long", requests(0, 9), counts{Connections: 90}, longest * full, 0, back, "untested"},
+		{"answers nothing, like the old", requests(90, 90), requests(30, 30), full, 0, back, "no request well"},
 		{"all traffic, good", counts{}, requests(5, 1000), full, 0, up, ""},
 		{"all traffic, bad", counts{}, requests(500, 1000), half, 0, back, ""},
 		{"one crash", counts{}, counts{Failures: 1}, half, 0, wait, ""},
@@ -54,6 +57,21 @@ func TestJudge(t *testing.T) {
 			CanaryProgress: spec.CanaryProgress{Old: c.old, New: c.new, Watched: c.watched, Unready: c.unready}})
 		if verdict != c.verdict || !strings.Contains(reason, c.reason) {
 			t.Errorf("%s: %q because %q, want %q with %q", c.name, verdict, reason, c.verdict, c.reason)
+		}
+	}
+}
+
+// TestWaitingRequests: requests whose clients never give up count as failed at the end.
+func TestWaitingRequests(t *testing.T) {
+	for _, c := range []struct {
+		old, new uint64
+		want     string
+	}{{0, 50, spec.CanaryRolledBack}, {450, 50, spec.CanaryPromoted}} {
+		verdict, reason := Judge(Case{Auto: time.Minute, OldWaiting: c.old, NewWaiting: c.new, CanaryProgress: spec.CanaryProgress{
+			Watched: time.Minute, Old: spec.CanaryCounts{Requests: 450}, New: spec.CanaryCounts{Requests: 50},
+		}})
+		if verdict != c.want {
+			t.Errorf("%+v: %s: %s", c, verdict, reason)
 		}
 	}
 }

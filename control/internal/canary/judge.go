@@ -19,6 +19,8 @@ const (
 	afterFailure = 10 * time.Second
 	// leastStart is the least time that a canary gets for its start.
 	leastStart = 2 * time.Minute
+	// longest is how many times as long as asked for a canary is watched until it answers its first request.
+	longest = 3
 )
 
 // Case holds the facts about a canary.
@@ -28,6 +30,7 @@ type Case struct {
 	// Start is how long a replica may take to become ready.
 	Start                    time.Duration
 	OldReplicas, NewReplicas int
+	OldWaiting, NewWaiting   uint64 // requests that have had no response for a second, and still wait
 	LastFailure              string // how the last replica of the canary failed
 	Unplaced                 string // why a replica of the canary has no node
 }
@@ -42,6 +45,11 @@ func Judge(c Case) (verdict, reason string) {
 		{"requests failed", rate{c.Old.Errors, c.Old.Requests}, rate{c.New.Errors, c.New.Requests}},
 		{"connections were refused or reset", refusals(c.Old), refusals(c.New)},
 	}
+	if over && c.NewWaiting > 0 {
+		kinds[0] = comparison{"requests failed or are unanswered",
+			rate{c.Old.Errors + c.OldWaiting, c.Old.Requests + c.OldWaiting},
+			rate{c.New.Errors + c.NewWaiting, c.New.Requests + c.NewWaiting}}
+	}
 	for _, k := range kinds {
 		if k.clearlyWorse() || over && k.worse() {
 			return spec.CanaryRolledBack, fmt.Sprintf("after %s, %s", c.Watched.Round(time.Second), k)
@@ -49,6 +57,17 @@ func Judge(c Case) (verdict, reason string) {
 	}
 	if !over {
 		return "", ""
+	}
+	// Accepted connections say nothing of a program that hangs.
+	switch requests := kinds[0]; {
+	case requests.new.total > requests.new.errors || requests.new.total+requests.old.total == 0:
+	case requests.new.total > 0:
+		return spec.CanaryRolledBack, fmt.Sprintf("it has answered no request well: after %s, %s", c.Auto, requests)
+	case requests.old.total < 100*fewSamples && c.Watched < longest*c.Auto:
+		return "", ""
+	default:
+		return spec.CanaryRolledBack, fmt.Sprintf("it is untested: in %s the old version got all traffic (%s)",
+			c.Watched.Round(time.Second), c.Old)
 	}
 	for _, k := range kinds {
 		if k.new.total >= fewSamples {

@@ -3,6 +3,7 @@ package canary
 import (
 	"maps"
 	"sync"
+	"time"
 
 	"github.com/shoalnet/shoal/spec"
 )
@@ -14,9 +15,43 @@ const mostPerReport = 1 << 32
 // of a task counts nothing: it may be from before the canary, or an earlier leader has counted it. The zero value is
 // ready, and safe for concurrent use.
 type Tally struct {
-	mu    sync.Mutex
-	last  map[string]map[string]spec.CanaryCounts // by node and task
-	grown map[string]spec.CanaryCounts            // by task
+	mu      sync.Mutex
+	last    map[string]map[string]spec.CanaryCounts // by node and task
+	grown   map[string]spec.CanaryCounts            // by task
+	waiting map[string]report                       // by node
+}
+
+// report has the requests that were waiting on a node, by task.
+type report struct {
+	at    time.Time
+	tasks map[string]uint64
+}
+
+// reportLife is how long a node's waiting requests count without another report.
+const reportLife = 5 * time.Second
+
+// SetWaiting takes the requests that wait for each task on a node.
+func (t *Tally) SetWaiting(node string, tasks map[string]uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.waiting == nil {
+		t.waiting = map[string]report{}
+	}
+	t.waiting[node] = report{time.Now(), tasks}
+}
+
+// Waiting returns the requests that wait for each task on all nodes.
+func (t *Tally) Waiting() map[string]uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.waiting, func(_ string, r report) bool { return time.Since(r.at) > reportLife })
+	out := map[string]uint64{}
+	for _, r := range t.waiting {
+		for task, n := range r.tasks {
+			out[task] += min(n, mostPerReport)
+		}
+	}
+	return out
 }
 
 // Add takes a node's totals, by the task's ID. It forgets the node's other tasks.
@@ -67,5 +102,5 @@ func (t *Tally) Take() map[string]spec.CanaryCounts {
 func (t *Tally) Reset() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.last, t.grown = nil, nil
+	t.last, t.grown, t.waiting = nil, nil, nil
 }

@@ -13,6 +13,8 @@ const storeEvery = 3 * time.Second
 // Watcher follows the canaries for one leadership. The zero value is ready.
 type Watcher struct {
 	of map[string]*watch // by the service's ID
+	// Waiting has the requests that wait for each task at the next Step.
+	Waiting map[string]uint64
 }
 
 // watch is the progress of one canary, with what isn't stored yet.
@@ -39,25 +41,26 @@ func (w *Watcher) Step(s *state.State, passed time.Duration, counts map[string]s
 			x = &watch{round: v.Canary.Round, progress: v.Canary.Progress}
 		}
 		w.of[v.ID] = x
-		if cmd, due := x.step(s, v, passed, counts); due {
+		if cmd, due := x.step(s, v, passed, counts, w.Waiting); due {
 			out = append(out, cmd)
 		}
 	}
 	return out, w.of != nil
 }
 
-func (x *watch) step(s *state.State, v spec.Service, passed time.Duration, counts map[string]spec.CanaryCounts) (
-	cmd state.JudgeCanary, due bool,
-) {
+func (x *watch) step(
+	s *state.State, v spec.Service, passed time.Duration, counts map[string]spec.CanaryCounts, waiting map[string]uint64,
+) (cmd state.JudgeCanary, due bool) {
+	var oldWaiting, newWaiting uint64
 	c, p, replicas := v.Canary, &x.progress, s.CanaryReplicas(v.ID)
 	p.Old.Failures, p.New.Failures = c.Progress.Old.Failures, c.Progress.New.Failures
 	for _, t := range s.Tasks(state.TaskFilter{Service: v.ID, All: true}) {
 		switch {
 		case c.Percent == 0: // the versions are compared over the same time
 		case !v.InCanary(t.ID):
-			p.Old = p.Old.Plus(counts[t.ID])
+			p.Old, oldWaiting = p.Old.Plus(counts[t.ID]), oldWaiting+waiting[t.ID]
 		case s.TaskRevision(t.ID) == c.Revision:
-			p.New = p.New.Plus(counts[t.ID])
+			p.New, newWaiting = p.New.Plus(counts[t.ID]), newWaiting+waiting[t.ID]
 		}
 	}
 	if c.Auto > 0 && replicas.Desired > 0 {
@@ -71,6 +74,7 @@ func (x *watch) step(s *state.State, v spec.Service, passed time.Duration, count
 			p.Unready += passed
 		}
 		cmd.Verdict, cmd.Reason = Judge(Case{CanaryProgress: *p, Auto: c.Auto, Start: c.Spec.ListenWithin(),
+			OldWaiting: oldWaiting, NewWaiting: newWaiting,
 			OldReplicas: s.Desired(v.ID), NewReplicas: replicas.Desired, LastFailure: c.Message, Unplaced: replicas.Unplaced})
 	}
 	if x.unstored += passed; cmd.Verdict == "" && (x.unstored < storeEvery || *p == c.Progress) {

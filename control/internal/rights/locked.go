@@ -66,7 +66,9 @@ func (s *Scope) mayReplace(b spec.Blob) error {
 			refs = v.Spec.Task.Configs
 		}
 		return slices.ContainsFunc(refs, func(r spec.BlobRef) bool { return r.Name == b.Name }) ||
-			b.Kind == spec.KindSecret && slices.ContainsFunc(v.Spec.Routes, func(r spec.Route) bool { return r.Secret == b.Name })
+			b.Kind == spec.KindSecret && slices.ContainsFunc(v.Spec.Routes, func(r spec.Route) bool {
+				return slices.Contains(r.Secrets(), b.Name)
+			})
 	}); service != "" {
 		return s.dependedOn(string(b.Kind), b.Name, service)
 	}

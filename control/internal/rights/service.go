@@ -15,6 +15,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -37,6 +38,11 @@ func (s *Scope) updateService(r *shoalv1.UpdateServiceRequest) error {
 	case r.Spec != nil:
 		if r.Spec.Labels, err = s.keep(v.Spec.Labels, r.Spec.Labels); err == nil {
 			err = s.serviceSpec(r.Spec, v)
+		}
+		for i := range r.RoutesFrom {
+			if err == nil {
+				_, err = s.changeable(&r.RoutesFrom[i])
+			}
 		}
 	case r.Rollback && !v.Canary.Active() && v.Previous != nil:
 		err = s.serviceSpec(api.ServiceSpec(*v.Previous), v)
@@ -143,25 +149,53 @@ func (s *Scope) routes(routes []*shoalv1.Route, old spec.Service) (errs []error)
 		}
 	}
 	hosts, below := map[string]string{}, map[string]string{} // services by host, and by the wildcard above a host
+	asked := map[string]string{}                             // services by the host of their auth service, whose routes decide who gets in
 	for v := range s.st.EachService() {
 		for _, r := range v.Spec.Routes {
 			shares := own[r.Host] || own[wildcardOf(r.Host)] || own[r.Host+" below"]
 			if !s.owns(v.Spec.Labels) && (!shares || !s.isGuest(spec.StackOf(v.Spec.Labels), spec.GrantRoute, r.Host)) {
 				hosts[r.Host], below[wildcardOf(r.Host)] = v.Spec.Name, v.Spec.Name
 			}
+			if host, _ := routing.Options(r).AuthRoute(); host != "" && !s.owns(v.Spec.Labels) && !own[host] {
+				asked[host] = v.Spec.Name
+			}
 		}
 	}
-	for _, in := range routes {
-		r, err := spec.Route{Host: in.Host, Path: in.Path}.Canonical()
-		if err != nil {
+	wanted := make([]spec.Route, len(routes))
+	for i, in := range routes {
+		var err error
+		if wanted[i], err = api.ToRoute(in).Canonical(); err != nil {
 			return []error{fmt.Errorf("%w: route %s: %w", state.ErrInvalid, in.Host, err)}
 		}
-		if other := cmp.Or(hosts[r.Host], hosts[wildcardOf(r.Host)], below[r.Host]); other != "" && !had[r.Name()] {
+		own[wanted[i].Host] = true
+	}
+	for _, r := range wanted {
+		if other := cmp.Or(hosts[r.Host], hosts[wildcardOf(r.Host)], below[r.Host], asked[r.Host]); other != "" && !had[r.Name()] {
 			errs = append(errs, s.needs(spec.GrantRoute, r.Host, "route %s, which service %s has", r.Host, other))
 		}
-		if in.Secret != "" {
-			errs = append(errs, s.blob(spec.KindSecret, &shoalv1.BlobRef{Name: in.Secret}))
-		}
+		errs = append(errs, s.routeOptions(r, had[r.Name()], func(host string) bool { return own[host] && hosts[host] == "" })...)
+	}
+	return errs
+}
+
+// routeOptions checks what a route uses beside its host. owns tells the hosts that only the user's stacks have.
+func (s *Scope) routeOptions(r spec.Route, had bool, owns func(host string) bool) (errs []error) {
+	o := routing.Options(r)
+	for _, name := range r.Secrets() {
+		errs = append(errs, s.blob(spec.KindSecret, &shoalv1.BlobRef{Name: name}))
+	}
+	for _, name := range o.Addresses {
+		errs = append(errs, s.needs(spec.GrantAddress, name, "bind a route to the floating address %s", name))
+	}
+	if host, _ := o.AuthRoute(); host != "" && !owns(host) {
+		errs = append(errs, s.needs(spec.GrantAuth, host, "ask the auth service at %s, which its stacks don't have", host))
+	}
+	issuer := s.st.ProxySettings().Issuer
+	switch ordered := r.HasCertificate() && r.Secret == "" && r.Issuer == ""; {
+	case r.Host == routing.AnyHost:
+		errs = append(errs, s.needs(spec.GrantRoute, r.Host, "route all hosts that have no route"))
+	case r.Challenge != "", ordered && r.Wildcard() && issuer.DNSProvider != "" && !had:
+		errs = append(errs, s.needs(spec.GrantRoute, r.Host, "have the DNS provider vouch for %s", r.Host))
 	}
 	return errs
 }

@@ -9,13 +9,13 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"time"
 
-	"github.com/caddyserver/certmagic"
-
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/certpem"
+	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -65,8 +65,12 @@ func (k *Keeper) sign(ctx context.Context, host string) (*state.Issued, error) {
 	if err != nil {
 		return nil, err
 	}
+	name := host
+	if host == routing.AnyHost {
+		name = "any-host.invalid" // no certificate is valid for all names
+	}
 	c, err := create(&x509.Certificate{
-		Subject: pkix.Name{Organization: []string{"Shoal route"}}, DNSNames: []string{host}, BasicConstraintsValid: true,
+		Subject: pkix.Name{Organization: []string{"Shoal route"}}, DNSNames: []string{name}, BasicConstraintsValid: true,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}, leafLifetime, ca)
 	if err != nil {
@@ -81,12 +85,12 @@ func create(template *x509.Certificate, lifetime time.Duration, ca *spec.Certifi
 	if err != nil {
 		return nil, err
 	}
-	parent, signer := template, crypto.Signer(key)
+	parent, signer := template, key
 	if ca != nil {
 		if parent, err = certpem.Leaf(ca.Chain); err != nil {
 			return nil, err
 		}
-		if signer, err = certmagic.PEMDecodePrivateKey(ca.Key); err != nil {
+		if signer, err = readKey(ca.Key); err != nil {
 			return nil, err
 		}
 	}
@@ -98,13 +102,22 @@ func create(template *x509.Certificate, lifetime time.Duration, ca *spec.Certifi
 	return &spec.Certificate{Chain: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), Key: keyPEM}, nil
 }
 
-func newKey() (*ecdsa.PrivateKey, []byte, error) {
+func newKey() (crypto.Signer, []byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, nil, err
 	}
-	text, err := certmagic.PEMEncodePrivateKey(key)
-	return key, text, err
+	der, err := x509.MarshalECPrivateKey(key)
+	return key, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der}), err
+}
+
+// readKey reads a key of newKey.
+func readKey(text []byte) (crypto.Signer, error) {
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, errors.New("the stored key is missing or damaged")
+	}
+	return x509.ParseECPrivateKey(block.Bytes)
 }
 
 // maxChain is the size of the largest chain that is stored, in bytes.

@@ -30,6 +30,7 @@ func (k *Keeper) Describe(hosts []string) map[string]*shoalv1.CertificateInfo {
 	})
 	out := make(map[string]*shoalv1.CertificateInfo, len(all))
 	for _, s := range all { // without the state's lock, because parsing takes most of the time
+		s.host = k.withWish(s.host)
 		out[s.host.Host] = s.describe(time.Now())
 	}
 	return out
@@ -63,6 +64,12 @@ func (s situation) describe(now time.Time) *shoalv1.CertificateInfo {
 		info.State, info.Message = spec.CertificateFailed, "the secret has no certificate for this host: "+replace
 	case info.State != spec.CertificateValid:
 		info.Message = "Shoal doesn't renew your own certificate: " + replace
+	default:
+		if gap, certain := certpem.Gap(s.certificate.Chain, now); gap != "" {
+			if info.Message = oneLine(gap) + ", and " + replace; certain {
+				info.State = spec.CertificateIncomplete
+			}
+		}
 	}
 	return info
 }
@@ -93,7 +100,7 @@ func (s situation) describeOrder(info *shoalv1.CertificateInfo, now time.Time) {
 		info.Message, info.Failures = failure.Message, int32(failure.Count)
 	case at.After(now):
 		return
-	case next == order && !s.serving:
+	case next == order && !s.serving && !byDNS(s.host, s.settings):
 		info.Ordering, info.Message = true, "no node runs the proxy yet, which has to answer the CA: see 'shoal doctor'"
 		return
 	default:

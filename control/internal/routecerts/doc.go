@@ -1,9 +1,8 @@
 // Package routecerts gets, renews and hands out the certificates of routes.
 //
 // Only the leader orders, so the cluster orders each certificate once. Everything that must outlast a leader is in
-// Raft: certificates with their keys, ACME accounts, and the time of the next attempt after a failure. An open order
-// is not. The next leader orders again, and the CA usually gives it the same order.
+// Raft: certificates with their keys, ACME accounts, the time of the next attempt after a failure, and an order from
+// its validation on. So a certificate that the CA has issued is downloaded, however often that fails.
 //
-// certmagic speaks ACME and keeps the accounts. Its own maintenance isn't used, because it stores a key and its
-// certificate in separate steps, and forgets its backoff with the process.
+// acmez speaks ACME. Its own sequence of an order isn't used, because that can't be resumed.
 package routecerts

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/caddyserver/certmagic"
+	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -29,26 +29,30 @@ type Config struct {
 	Propose func(context.Context, state.Command) (state.Result, error)
 	// DefaultIssuer is the directory for a cluster that has chosen none; empty: the cluster's CA.
 	DefaultIssuer string
-	Log           *slog.Logger
+	// DNSCommand is the program of the DNS provider spec.DNSCommand; empty: this manager has none.
+	DNSCommand string
+	Log        *slog.Logger
 }
 
 // Keeper looks after the certificates of routes while its manager leads.
 type Keeper struct {
 	cfg                 Config
 	succeeded, failures atomic.Uint64 // orders
+	registering         chan struct{} // has an element while an order looks for its account
 
 	mu      sync.Mutex
-	acme    *certmagic.ACMEIssuer
-	acmeFor spec.Issuer
-	open    map[string]bool      // hosts whose orders are at the CA
-	nodes   map[string]proxyNode // by ID, as they asked last
-	changed chan struct{}        // is closed when a host has changed
+	open    map[string]acme.Challenge // of HTTP, by host
+	orders  map[string]state.Order    // that are open, by host
+	wishes  map[string]wish           // by host
+	nodes   map[string]proxyNode      // by ID, as they asked last
+	changed chan struct{}             // is closed when a host has changed
 }
 
 // New returns a Keeper that does nothing until Run is called.
 func New(cfg Config) *Keeper {
 	cfg.DefaultIssuer = cmp.Or(cfg.DefaultIssuer, spec.IssuerCluster)
-	return &Keeper{cfg: cfg, open: map[string]bool{}, nodes: map[string]proxyNode{}, changed: make(chan struct{})}
+	return &Keeper{cfg: cfg, open: map[string]acme.Challenge{}, orders: map[string]state.Order{}, wishes: map[string]wish{},
+		registering: make(chan struct{}, 1), nodes: map[string]proxyNode{}, changed: make(chan struct{})}
 }
 
 // DefaultIssuer returns the directory for a cluster that has chosen none, or spec.IssuerCluster.
@@ -64,7 +68,12 @@ func (k *Keeper) settings(st *state.State) spec.Issuer {
 // look returns a host, and the settings that apply to it.
 func (k *Keeper) look(name string) (h state.Host, settings spec.Issuer) {
 	k.cfg.Read(func(st *state.State) { h, settings = st.Host(name), k.settings(st) })
-	return h, settings
+	return k.withWish(h), settings
+}
+
+func (k *Keeper) level() (level int) {
+	k.cfg.Read(func(st *state.State) { level = st.Level() })
+	return level
 }
 
 func (k *Keeper) propose(ctx context.Context, c state.ChangeCertificates) error {
@@ -98,6 +107,8 @@ type agenda struct {
 func (k *Keeper) Run(ctx context.Context) {
 	k.mu.Lock()
 	clear(k.nodes)
+	clear(k.orders)
+	clear(k.wishes)
 	k.mu.Unlock()
 	var orders sync.WaitGroup
 	defer orders.Wait()
@@ -169,19 +180,24 @@ func (k *Keeper) act(ctx context.Context, a *agenda, hosts []string) {
 	var changes []state.CertificateChange
 	for _, host := range hosts {
 		h, settings := k.look(host)
-		switch next, at := plan(h, settings); {
+		next, at := plan(h, settings)
+		if ask, ok := k.askAt(h, settings); ok && next == order && ask.Before(at) {
+			at = ask
+		}
+		switch {
 		case next == nothing || ctx.Err() != nil:
 		case at.After(time.Now()):
 			a.postpone(host, at)
 		case next == markUnused:
 			changes = append(changes, state.CertificateChange{Host: host, Unused: time.Now().UnixMilli()})
 		case next == remove:
+			k.forgetHost(host)
 			changes = append(changes, state.CertificateChange{Host: host, Remove: true})
 		case next == sign:
 			c := state.CertificateChange{Host: host}
 			var err error
 			if c.Issued, err = k.sign(ctx, host); err != nil {
-				c.Failure = failed(h, spec.IssuerCluster, &orderError{message: oneLine(err.Error())}, time.Now())
+				c.Failure = k.failed(h, spec.IssuerCluster, &orderError{message: oneLine(err.Error())})
 			}
 			changes = append(changes, c)
 		case !a.busy[host]:
@@ -196,15 +212,22 @@ func (k *Keeper) act(ctx context.Context, a *agenda, hosts []string) {
 }
 
 // orderIfDue orders a host's certificate and stores the outcome, unless the host has changed while it waited.
+// For a certificate that isn't due, it asks the CA when to renew it.
 func (k *Keeper) orderIfDue(ctx context.Context, host string) {
-	k.awaitProxies(ctx)
 	h, settings := k.look(host)
+	next, at := plan(h, settings)
+	if _, ok := k.askAt(h, settings); ok && next == order && at.After(time.Now()) {
+		k.askWish(ctx, h, settings)
+		return
+	}
+	if !byDNS(h, settings) {
+		k.awaitProxies(ctx)
+	}
+	h, settings = k.look(host)
 	if next, at := plan(h, settings); next != order || at.After(time.Now()) || ctx.Err() != nil {
 		return
 	}
-	k.setOpen(host, true)
-	certificate, failure := k.order(ctx, host, settings)
-	k.setOpen(host, false)
+	certificate, failure := k.order(ctx, h, settings)
 	h, now := k.look(host)
 	switch {
 	case ctx.Err() != nil:
@@ -212,17 +235,33 @@ func (k *Keeper) orderIfDue(ctx context.Context, host string) {
 		k.succeeded.Add(1)
 		k.cfg.Log.Info("certificate issued", "host", host, "issuer", settings.Directory)
 		k.store(ctx, state.CertificateChange{Host: host, Issued: certificate})
+		k.mu.Lock()
+		delete(k.orders, host)
+		k.mu.Unlock()
 	case now == settings: // otherwise the new settings are tried at once
 		k.failures.Add(1)
 		k.cfg.Log.Warn("can't get a certificate; retrying", "host", host, "error", failure.message)
-		k.store(ctx, state.CertificateChange{Host: host, Failure: failed(h, settings.Directory, failure, time.Now())})
+		k.store(ctx, state.CertificateChange{Host: host, Failure: k.failed(h, settings.Directory, failure)})
 	}
 }
 
-func (k *Keeper) setOpen(host string, open bool) {
+// failed returns what is stored of a failed order, in the form that all managers know.
+func (k *Keeper) failed(h state.Host, issuer string, e *orderError) *state.Failed {
+	if k.level() >= spec.LevelRouteOptions {
+		return failed(h, issuer, e, time.Now())
+	}
+	if h.Failure != nil && !e.refused { // there is one count for both kinds
+		h.Failure = new(*h.Failure)
+		h.Failure.Outages = h.Failure.Count
+	}
+	f := failed(h, issuer, e, time.Now())
+	f.Outages = 0
+	return f
+}
+
+func (k *Keeper) forgetHost(host string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.open[host] = true; !open {
-		delete(k.open, host)
-	}
+	delete(k.orders, host)
+	delete(k.wishes, host)
 }

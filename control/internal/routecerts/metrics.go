@@ -38,7 +38,7 @@ func (k *Keeper) Collect(ch chan<- prometheus.Metric) {
 	infos := k.Describe(hosts)
 	states := map[string]int{
 		spec.CertificatePending: 0, spec.CertificateValid: 0, spec.CertificateExpiring: 0,
-		spec.CertificateExpired: 0, spec.CertificateFailed: 0,
+		spec.CertificateExpired: 0, spec.CertificateFailed: 0, spec.CertificateIncomplete: 0,
 	}
 	for _, info := range infos {
 		states[info.State]++

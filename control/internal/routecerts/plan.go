@@ -38,9 +38,14 @@ func failureAt(h state.Host, issuer string) *state.Failed {
 	return h.Failure
 }
 
-// unorderable reports whether a host needs a DNS challenge, which Shoal can't answer.
-func unorderable(host, issuer string) bool {
-	return issuer != spec.IssuerCluster && spec.Route{Host: host}.Wildcard()
+// byDNS reports whether a CA is to validate a host by a DNS record.
+func byDNS(h state.Host, settings spec.Issuer) bool {
+	return h.Challenge != "" || settings.Challenge != "" || spec.Route{Host: h.Host}.Wildcard()
+}
+
+// unorderable reports whether a host needs a DNS challenge, and the cluster has no provider for that.
+func unorderable(h state.Host, settings spec.Issuer) bool {
+	return issuerOf(h, settings) != spec.IssuerCluster && byDNS(h, settings) && settings.DNSProvider == ""
 }
 
 // plan returns the next action for a host, and when it is due.
@@ -50,7 +55,7 @@ func plan(h state.Host, settings spec.Issuer) (action, time.Time) {
 	}
 	issuer, next, at := issuerOf(h, settings), order, int64(0)
 	switch {
-	case unorderable(h.Host, issuer):
+	case unorderable(h, settings):
 		return nothing, time.Time{}
 	case issuer == spec.IssuerCluster:
 		next = sign
@@ -66,8 +71,10 @@ func plan(h state.Host, settings spec.Issuer) (action, time.Time) {
 
 func planUnused(h state.Host) (action, time.Time) {
 	switch {
-	case h.Issued == nil && h.Failure == nil:
+	case h.Issued == nil && h.Failure == nil && h.Order == nil:
 		return nothing, time.Time{}
+	case h.Issued == nil && h.Failure == nil:
+		return remove, time.UnixMilli(h.Order.Placed).Add(keepOrder)
 	case h.Issued == nil:
 		return remove, time.UnixMilli(h.Failure.Retry) // a rate limit holds if the route comes back
 	case h.Unused == 0:
@@ -103,13 +110,14 @@ var (
 func failed(h state.Host, issuer string, e *orderError, now time.Time) *state.Failed {
 	f := &state.Failed{Issuer: issuer, Message: e.message, Count: 1}
 	if before := failureAt(h, issuer); before != nil {
-		f.Count += before.Count
+		f.Count, f.Outages = before.Count+1, before.Outages
 	}
-	waits := waitsAfterOutage
-	if e.refused {
-		waits = waitsAfterRefusal
+	waits, n := waitsAfterRefusal, f.Count-f.Outages
+	if !e.refused {
+		f.Outages++
+		waits, n = waitsAfterOutage, f.Outages
 	}
-	wait := waits[min(f.Count, len(waits))-1]
+	wait := waits[min(n, len(waits))-1]
 	if h.Issued != nil {
 		if left := time.UnixMilli(h.Issued.Expires).Sub(now); left > 0 {
 			wait = min(wait, max(left/4, waits[0])) // more attempts before a short certificate expires

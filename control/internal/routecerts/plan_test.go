@@ -137,3 +137,26 @@ func TestStates(t *testing.T) {
 		}
 	}
 }
+
+func TestOutagesAreCountedApart(t *testing.T) {
+	now, h := time.Unix(1e9, 0), secure(state.HostCertificate{})
+	for range 5 {
+		h.Failure = failed(h, directory, &orderError{}, now)
+	}
+	if f := failed(h, directory, &orderError{refused: true}, now); time.UnixMilli(f.Retry).Sub(now) > 11*time.Second {
+		t.Errorf("the first refusal waits for long: %+v", f)
+	}
+}
+
+// TestAccountFiles has the names that certmagic gives.
+func TestAccountFiles(t *testing.T) {
+	for email, want := range map[string]string{
+		"":                  "acme/ca.test-14000-acme-dir/users/default/default",
+		"Ops+a@example.com": "acme/ca.test-14000-acme-dir/users/ops_plus_a@example.com/ops_plus_a",
+	} {
+		if registration, key := accountFiles(spec.Issuer{Directory: "https://ca.test:14000/acme/dir", Email: email}); registration != want+".json" ||
+			key != want+".key" {
+			t.Errorf("%s, %s; want %s", registration, key, want)
+		}
+	}
+}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"github.com/caddyserver/certmagic"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
@@ -113,7 +112,11 @@ func (k *Keeper) changes(req *shoalv1.ProxyCertificatesRequest) (resp *shoalv1.P
 		served := newServed(st)
 		for _, name := range hosts {
 			c := served.of(st.Host(name))
-			resp.Hosts = append(resp.Hosts, &shoalv1.ProxyCertificatesResponse_Host{Name: name, Chain: c.Chain, Key: c.Key})
+			host := &shoalv1.ProxyCertificatesResponse_Host{Name: name, Chain: c.Chain, Key: c.Key, Logins: map[string][]byte{}}
+			for _, secret := range st.Logins().Of(name) {
+				host.Logins[secret], _ = st.SecretData(secret)
+			}
+			resp.Hosts = append(resp.Hosts, host)
 		}
 	})
 	return resp, err
@@ -150,12 +153,10 @@ func (k *Keeper) Challenges(node string) (_ *shoalv1.ProxyChallengesResponse, er
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	resp := &shoalv1.ProxyChallengesResponse{}
-	for host := range k.open {
-		if c, ok := certmagic.GetACMEChallenge(host); ok {
-			resp.Challenges = append(resp.Challenges, &shoalv1.ProxyChallengesResponse_Challenge{
-				Host: host, Token: c.Token, KeyAuthorization: c.KeyAuthorization,
-			})
-		}
+	for host, c := range k.open {
+		resp.Challenges = append(resp.Challenges, &shoalv1.ProxyChallengesResponse_Challenge{
+			Host: host, Token: c.Token, KeyAuthorization: c.KeyAuthorization,
+		})
 	}
 	return resp, nil
 }

@@ -5,18 +5,18 @@ import (
 	"strconv"
 	"sync"
 	"time"
-
-	"go.uber.org/zap/zapcore"
 )
 
 // maxRetryAfter is the longest window of the limits of Let's Encrypt.
 const maxRetryAfter = 7 * 24 * time.Hour
 
-// retryWatcher learns for how long a CA asks one order to wait. certmagic has no access to its HTTP client, and its
-// errors lack the headers. But it logs each response, so the watcher is the order's log.
+// retryWatcher learns for how long a CA asks one order to wait. The errors of acmez lack the headers.
 type retryWatcher struct {
+	*http.Transport
+
 	mu      sync.Mutex
-	limited bool      // the last such response had status 429, and not 503
+	status  int       // of the last response
+	limited bool      // the last response with status 429 or 503 had 429
 	until   time.Time // its Retry-After
 }
 
@@ -26,38 +26,25 @@ func (w *retryWatcher) last() (limited bool, until time.Time) {
 	return w.limited, w.until
 }
 
-// Enabled implements zapcore.Core.
-func (*retryWatcher) Enabled(zapcore.Level) bool { return true }
-
-// With implements zapcore.Core.
-func (w *retryWatcher) With([]zapcore.Field) zapcore.Core { return w }
-
-// Check implements zapcore.Core.
-func (w *retryWatcher) Check(e zapcore.Entry, c *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	return c.AddCore(e, w)
+func (w *retryWatcher) lastStatus() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.status
 }
 
-// Sync implements zapcore.Core.
-func (*retryWatcher) Sync() error { return nil }
-
-// Write implements zapcore.Core.
-func (w *retryWatcher) Write(_ zapcore.Entry, fields []zapcore.Field) error {
-	var status int64
-	var header http.Header
-	for _, f := range fields {
-		switch f.Key {
-		case "status_code":
-			status = f.Integer
-		case "response_headers":
-			header, _ = f.Interface.(http.Header)
-		}
+// RoundTrip implements http.RoundTripper.
+func (w *retryWatcher) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := w.Transport.RoundTrip(req)
+	if err != nil {
+		return nil, err
 	}
-	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.limited, w.until = status == http.StatusTooManyRequests, parseRetryAfter(header.Get("Retry-After"), time.Now())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.status = resp.StatusCode; w.status == http.StatusTooManyRequests || w.status == http.StatusServiceUnavailable {
+		w.limited = w.status == http.StatusTooManyRequests
+		w.until = parseRetryAfter(resp.Header.Get("Retry-After"), time.Now())
 	}
-	return nil
+	return resp, nil
 }
 
 // parseRetryAfter reads seconds or a date, and returns the zero time for anything else.

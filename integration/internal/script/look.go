@@ -60,6 +60,9 @@ func routes(m *sim.Machine) (lines []string) {
 	p := m.Proxy()
 	for _, r := range p.Routes {
 		line := fmt.Sprintf("%s:%d", r.Name(), r.Port)
+		if r.Options != "" {
+			line += "," + r.Options
+		}
 		if s := p.Services[r.Service]; s != nil {
 			ready := map[bool]int{} // by whether they are the canary's
 			for _, replica := range s.Replicas {

@@ -36,15 +36,21 @@ type control struct {
 	warnings   chan string
 
 	mu      sync.Mutex
-	sockets map[uint16]int // by port; kept for the next agent
+	sockets map[wire.Socket]socket
 	retired bool
+}
+
+// socket is a listening socket.
+type socket struct {
+	fd int          // kept for the next agent
+	ln net.Listener // nil: it can't be used
 }
 
 // Serve runs a proxy for the agents that connect to ln. It returns when the proxy is retired and has finished.
 func Serve(ln *net.UnixListener, binary string, limits server.Limits, logDir string) {
 	c := &control{
 		binary: binary, retire: make(chan wire.Retire, 1), replied: make(chan struct{}),
-		warnings: make(chan string, maxWarnings), sockets: map[uint16]int{},
+		warnings: make(chan string, maxWarnings), sockets: map[wire.Socket]socket{},
 	}
 	c.server = server.New(server.Config{Limits: limits, Answer: c.challenges.ask, LogDir: logDir, Warn: c.warn})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -107,9 +113,10 @@ func (c *control) answer(agent *net.UnixConn, req wire.Request, fds []int) error
 	var reply wire.Reply
 	var sockets []int
 	if req.Attach {
-		reply.State = &wire.State{Binary: c.binary, Retired: c.retired}
-		for port, fd := range c.sockets {
-			reply.State.Ports, sockets = append(reply.State.Ports, port), append(sockets, fd)
+		reply.State = &wire.State{Binary: c.binary, Retired: c.retired, Options: true}
+		for name, s := range c.sockets {
+			reply.State.Ports, reply.State.At = append(reply.State.Ports, name.Port), append(reply.State.At, name.At)
+			sockets = append(sockets, s.fd)
 		}
 	}
 	if err := c.do(req, fds); err != nil {
@@ -119,7 +126,7 @@ func (c *control) answer(agent *net.UnixConn, req wire.Request, fds []int) error
 	case <-c.replied:
 	default:
 	}
-	reply.Counts = c.server.TakeCounts()
+	reply.Counts, reply.Status = c.server.TakeCounts(), c.server.Status()
 	for len(c.warnings) > 0 {
 		reply.Log = append(reply.Log, <-c.warnings)
 	}
@@ -134,12 +141,14 @@ func (c *control) do(req wire.Request, fds []int) error {
 		c.challenges.use(conn)
 		return err
 	case req.Listen != 0 && len(fds) == 1:
-		return c.listen(req.Listen, fds[0])
+		return c.listen(wire.Socket{At: req.At, Port: req.Listen}, fds[0])
 	case req.Attach || req.Listen != 0 || len(fds) > 0:
 		fdmsg.CloseFDs(fds)
 		return fmt.Errorf("the request came with %d files: the proxy may have too many open", len(fds))
 	case req.Update != nil:
 		c.server.Update(req.Update)
+	case req.Close != nil:
+		c.close(*req.Close)
 	case req.Retire != nil:
 		c.stop(*req.Retire)
 	}
@@ -147,11 +156,11 @@ func (c *control) do(req wire.Request, fds []int) error {
 }
 
 // listen serves a listening socket.
-func (c *control) listen(port uint16, fd int) error {
-	if _, has := c.sockets[port]; has || c.retired {
-		return errors.Join(fmt.Errorf("the proxy takes no further socket for port %d", port), unix.Close(fd))
+func (c *control) listen(name wire.Socket, fd int) error {
+	if _, has := c.sockets[name]; has || c.retired {
+		return errors.Join(fmt.Errorf("the proxy takes no further socket for port %d", name.Port), unix.Close(fd))
 	}
-	c.sockets[port] = fd
+	c.sockets[name] = socket{fd: fd}
 	copied, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return os.NewSyscallError("fcntl", err)
@@ -160,9 +169,20 @@ func (c *control) listen(port uint16, fd int) error {
 	defer file.Close()
 	ln, err := net.FileListener(file)
 	if err == nil {
-		c.server.Listen(ln, port == spec.HTTPSPort)
+		c.sockets[name] = socket{fd, ln}
+		c.server.Listen(ln, name.Port == spec.HTTPSPort)
 	}
 	return err
+}
+
+// close closes a listening socket, and leaves its connections open.
+func (c *control) close(name wire.Socket) {
+	if s, ok := c.sockets[name]; ok {
+		if fdmsg.CloseFDs([]int{s.fd}); s.ln != nil {
+			s.ln.Close()
+		}
+		delete(c.sockets, name)
+	}
 }
 
 // stop retires the proxy. c.mu is held.
@@ -172,9 +192,8 @@ func (c *control) stop(how wire.Retire) {
 	}
 	c.retired = true
 	c.server.StopAccepting()
-	for port, fd := range c.sockets {
-		fdmsg.CloseFDs([]int{fd})
-		delete(c.sockets, port)
+	for name := range c.sockets {
+		c.close(name)
 	}
 	c.retire <- how
 }

@@ -22,11 +22,27 @@ type visit struct {
 	at     time.Time
 }
 
+// demand is what a request asks of the balancer.
+type demand struct {
+	client  netip.Addr
+	port    uint16
+	replica string // the digest of the one that the client had before; empty: any
+	lot     int    // below 100; the canary gets those below its share
+}
+
 // choice is the replica for one attempt.
 type choice struct {
 	*member
-	addr netip.AddrPort
-	last bool // no other replica is left to try
+	addr    netip.AddrPort
+	former  netip.AddrPort // is tried if addr refuses; see wire.Replica
+	last    bool           // no other replica is left to try
+	vacancy vacancy        // if member is nil
+}
+
+// vacancy tells a request whether to wait for a replica.
+type vacancy struct {
+	changed <-chan struct{} // nil: no replica is to come
+	since   time.Time       // as in service.vacant
 }
 
 // The rank of a replica is the sum of its drawbacks. A request goes to a replica with the lowest rank, so a drawback
@@ -40,42 +56,80 @@ const (
 
 // pick selects a replica that wasn't tried yet, and counts the request as active there. The member is nil if there is
 // no such replica.
-func (s *service) pick(client netip.Addr, port uint16, tried []*member, now time.Time) choice {
+func (s *service) pick(d demand, tried []*member, now time.Time) choice {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	canary := s.forCanary(client, tried)
+	canary := s.forCanary(d, tried)
 	var room [16]*member
+	var m *member
 	best, lowest, usable := room[:0], rankUnusable-1, 0
-	for _, m := range s.members {
-		if m.Draining || slices.Contains(tried, m) || !m.Addrs[port].IsValid() {
+	for _, o := range s.members {
+		if o.Draining || slices.Contains(tried, o) || !o.Addrs[d.port].IsValid() {
 			continue
 		}
 		usable++
-		if rank := m.rank(canary, now); rank < lowest {
-			best, lowest = append(best[:0], m), rank
+		rank := o.rank(canary, now)
+		if rank < lowest {
+			best, lowest = append(best[:0], o), rank
 		} else if rank == lowest {
-			best = append(best, m)
+			best = append(best, o)
+		}
+		// A client keeps its replica, unless that fails or its version is to get nothing.
+		if o.digest == d.replica && rank&rankOut == 0 && (rank&rankOtherVersion == 0 || s.canary%100 != 0) {
+			m = o
 		}
 	}
 	if usable == 0 {
-		return choice{}
+		return choice{vacancy: s.vacancy()}
 	}
-	m := s.remembered(client, best, now)
 	if m == nil {
-		m = s.choose(client, best)
+		m = s.remembered(d.client, best, now)
+	}
+	if m == nil {
+		m = s.choose(d.client, best)
 	}
 	if s.clients != nil {
-		s.clients.Add(client, visit{m, now})
+		s.clients.Add(d.client, visit{m, now})
 	}
 	m.active.Add(1)
-	return choice{m, m.Addrs[port], usable == 1}
+	c := choice{member: m, addr: m.Addrs[d.port], last: usable == 1}
+	if former, ok := m.Former[d.port]; ok && !slices.Contains(m.answers, d.port) {
+		c.former = m.Addrs[former]
+	}
+	return c
+}
+
+func (s *service) vacancy() vacancy {
+	if s.removed || !s.now.Load().Wanted {
+		return vacancy{}
+	}
+	if s.changed == nil {
+		s.changed = make(chan struct{})
+	}
+	return vacancy{s.changed, s.vacant}
+}
+
+// moved notes that a replica answers at a route's new port, so the former one is no longer used.
+func (s *service) moved(m *member, port uint16) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(m.answers, port) {
+		m.answers = append(m.answers, port)
+	}
+}
+
+// leftOut reports whether a replica keeps failing, or keeps all requests waiting. When its time is over, it gets one
+// request at a time until one succeeds.
+func (m *member) leftOut(now time.Time) bool {
+	return m.failures == maxFailures && (now.Before(m.outUntil) || m.busy()) ||
+		m.waiting.Load() >= maxFailures && now.Sub(time.Unix(0, m.answered.Load())) > time.Second
 }
 
 func (m *member) rank(canary bool, now time.Time) (rank int) {
 	if m.Weight <= 0 {
 		rank += rankSpare
 	}
-	if now.Before(m.outUntil) {
+	if m.leftOut(now) {
 		rank += rankOut
 	}
 	if m.Canary != canary {
@@ -84,21 +138,22 @@ func (m *member) rank(canary bool, now time.Time) (rank int) {
 	return rank
 }
 
+// byAddress reports whether a client's address chooses its replica, and so its version.
+func byAddress(mode string, affinity time.Duration) bool {
+	return mode == spec.BalanceHash || affinity > 0
+}
+
 // forCanary reports whether a request belongs to the canary's share.
-func (s *service) forCanary(client netip.Addr, tried []*member) bool {
+func (s *service) forCanary(d demand, tried []*member) bool {
 	switch {
 	case s.canary == 0:
 		return false
 	case len(tried) > 0:
 		return tried[0].Canary
-	case s.mode == spec.BalanceHash || s.affinity > 0: // a client stays with one version
-		return fraction(client, s.id)*100 < float64(s.canary)
+	case byAddress(s.mode, s.affinity):
+		return fraction(d.client, s.id)*100 < float64(s.canary)
 	}
-	if s.owed += s.canary; s.owed < 100 {
-		return false
-	}
-	s.owed -= 100
-	return true
+	return d.lot < s.canary
 }
 
 // remembered returns the replica that a client has affinity to, if that is a candidate.

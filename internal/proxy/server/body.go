@@ -7,15 +7,20 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"golang.org/x/net/http/httpguts"
 )
 
 // maxHeld is the size up to which a body is read before a replica is selected. Such a request can be repeated.
 const maxHeld = 64 << 10
 
+var errLargeBody = errors.New("the request's body is too large")
+
 // clientBody reads the body of a request, and limits how long the client may stall. A nil clientBody stands for a
 // request without a body.
 type clientBody struct {
-	x *exchange
+	x          *exchange
+	read, most int64 // bytes; 0: no limit
 
 	mu      sync.Mutex
 	limited bool // Limits.Stall applies
@@ -31,8 +36,8 @@ func (x *exchange) prepareBody() error {
 	if size == 0 {
 		return nil
 	}
-	x.body = &clientBody{x: x, limited: !grpc}
-	if size < 0 || size > maxHeld || grpc {
+	x.body = &clientBody{x: x, limited: !grpc, most: x.route.options.MaxBody}
+	if size < 0 || size > maxHeld || grpc || x.expects() {
 		return x.control.EnableFullDuplex()
 	}
 	held := make([]byte, size)
@@ -41,6 +46,12 @@ func (x *exchange) prepareBody() error {
 	}
 	x.held = held
 	return nil
+}
+
+// expects reports whether the client waits for a replica's word before it sends the body. With HTTP/2, net/http
+// keeps that to itself.
+func (x *exchange) expects() bool {
+	return x.body != nil && x.r.ProtoAtLeast(1, 1) && httpguts.HeaderValuesContainsToken(x.r.Header["Expect"], "100-continue")
 }
 
 func (b *clientBody) Read(p []byte) (int, error) {
@@ -56,6 +67,9 @@ func (b *clientBody) Read(p []byte) (int, error) {
 	b.mu.Unlock()
 
 	n, err := b.x.r.Body.Read(p)
+	if b.read += int64(n); b.most > 0 && b.read > b.most {
+		n, err = 0, errLargeBody
+	}
 
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -2,7 +2,10 @@ package server
 
 import (
 	"bufio"
+	"context"
+	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -40,9 +43,12 @@ type conn struct {
 	replica *replica
 	addr    netip.AddrPort
 	in      *bufio.Reader // of HTTP/1.1
-	used    time.Time     // when it became idle
-	written uint64        // bytes
-	room    int           // bytes that can still be read; negative: no limit
+	out     io.Writer
+	secure  *tls.Conn // between the socket and these two; nil: none
+	reused  bool
+	used    time.Time // when it became idle
+	written uint64    // bytes
+	room    int       // bytes that can still be read; negative: no limit
 	lost    atomic.Bool
 
 	// These avoid an allocation for each request.
@@ -56,7 +62,7 @@ func newConn(tcp *net.TCPConn, r *replica, addr netip.AddrPort) (*conn, error) {
 	c := &conn{Conn: tcp, tcp: tcp, raw: raw, replica: r, addr: addr, room: -1}
 	c.abort = func() { c.Close() }
 	var b [1]byte
-	c.peek = func(fd uintptr) { _, c.peekErr = unix.Read(int(fd), b[:]) }
+	c.peek = func(fd uintptr) { _, _, c.peekErr = unix.Recvfrom(int(fd), b[:], unix.MSG_PEEK) }
 	return c, err
 }
 
@@ -90,6 +96,19 @@ func (c *conn) Close() error {
 	return c.tcp.Close()
 }
 
+// secureFor begins TLS. Nothing of the request is sent if that fails.
+func (c *conn) secureFor(ctx context.Context, host string, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	c.secure = tls.Client(c, replicaTLS(host, "http/1.1"))
+	if err := c.secure.HandshakeContext(ctx); err != nil {
+		c.Close()
+		return unsentError{fmt.Errorf("TLS with the replica: %w", err)}
+	}
+	c.in, c.out = bufio.NewReader(c.secure), c.secure
+	return nil
+}
+
 // lose makes calls fail instead of waiting for the replica. What has arrived can still be read, because a slow client
 // may be behind a replica that has finished.
 func (c *conn) lose() {
@@ -112,4 +131,13 @@ func (c *conn) unacknowledged(n uint64) (none bool) {
 		none = err == nil && info.Bytes_acked > 0 && info.Bytes_acked <= n+1 // the SYN counts as one
 	})
 	return none
+}
+
+// await waits for some time until the replica sends something.
+func (c *conn) await(limit time.Duration) error {
+	// Deadlines fail only on a closed connection, and then Peek does.
+	_ = c.SetReadDeadline(time.Now().Add(limit))
+	_, err := c.in.Peek(1)
+	_ = c.SetReadDeadline(time.Time{})
+	return err
 }

@@ -179,6 +179,7 @@ func TestDeadMachine(t *testing.T) {
 			r.get("plain.test", "/")
 			m := r.member(0)
 			r.eventually("the connection is kept", func() bool { return m.active.Load() == 0 })
+			m.keeps.Store(true)
 			m.mu.Lock()
 			for c := range m.open {
 				c.used = time.Now().Add(patience) // however slow this machine is
@@ -241,7 +242,8 @@ func TestFailingReplicaIsLeftOut(t *testing.T) {
 		t.Errorf("answers: %v", got)
 	}
 	s, later := r.table.services["shop"], time.Now().Add(2*r.cfg.Limits.Out)
-	if a, b := s.pick(node, port, nil, later), s.pick(node, port, nil, later); a.member == b.member {
+	const lot = 0
+	if a, b := s.pick(demand{client: node, port: port, lot: lot}, nil, later), s.pick(demand{client: node, port: port, lot: lot}, nil, later); a.member == b.member {
 		t.Error("the replica never returns")
 	}
 	r.set(bad)
@@ -290,9 +292,10 @@ func TestBalanceSettings(t *testing.T) {
 		s.update(&c.Service)
 		for i := range n {
 			client := netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)})
-			first := s.pick(client, port, nil, time.Now())
+			lot := i % 100
+			first := s.pick(demand{client: client, port: port, lot: lot}, nil, time.Now())
 			got[first.task]++
-			if (c.Mode == spec.BalanceHash || c.Affinity > 0) && s.pick(client, port, nil, time.Now()).task != first.task {
+			if (c.Mode == spec.BalanceHash || c.Affinity > 0) && s.pick(demand{client: client, port: port, lot: lot}, nil, time.Now()).task != first.task {
 				t.Fatalf("%s: client %s changes its replica", name, client)
 			}
 		}

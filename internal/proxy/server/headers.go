@@ -2,6 +2,7 @@ package server
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
@@ -27,14 +28,7 @@ func reserved(name string) bool {
 	var room [len("x-cluster-client-ip") + 1]byte // longer than each name below
 	plain := room[:min(len(name), len(room))]
 	for i := range plain {
-		switch c := name[i]; {
-		case 'A' <= c && c <= 'Z':
-			plain[i] = c - 'A' + 'a'
-		case 'a' <= c && c <= 'z' || '0' <= c && c <= '9':
-			plain[i] = c
-		default:
-			plain[i] = '-'
-		}
+		plain[i] = plainByte(name[i])
 	}
 	switch string(plain) {
 	case "forwarded", "forwarded-for", "x-real-ip", "x-client-ip", "client-ip", "true-client-ip", "x-cluster-client-ip",
@@ -44,37 +38,71 @@ func reserved(name string) bool {
 	return strings.HasPrefix(string(plain), "x-forwarded")
 }
 
+// plainByte returns a character of a header's name in lower case, and a hyphen for any punctuation.
+func plainByte(c byte) byte {
+	switch {
+	case 'A' <= c && c <= 'Z':
+		return c - 'A' + 'a'
+	case 'a' <= c && c <= 'z' || '0' <= c && c <= '9':
+		return c
+	}
+	return '-'
+}
+
+// hasLogin reports whether a request logs its connection in (RFC 4559, section 6).
+func hasLogin(r *http.Request) bool {
+	return slices.ContainsFunc(r.Header["Authorization"], func(v string) bool {
+		return namesHeader("Negotiate*", v) || namesHeader("NTLM*", v) || namesHeader("Kerberos*", v)
+	})
+}
+
+// spelled returns a name as RFC 6455 has it. Some small servers know no other spelling.
+func spelled(name string) string {
+	if rest, ok := strings.CutPrefix(name, "Sec-Websocket-"); ok {
+		return "Sec-WebSocket-" + rest
+	}
+	return name
+}
+
 // eachHeader calls add with the headers for the replica, except Host and those that frame the body.
 func (x *exchange) eachHeader(add func(name, value string)) {
 	h := x.r.Header
 	connection := h["Connection"]
 	for name, values := range h {
-		// The proxy answers Expect itself, when it reads the body.
+		// Expect concerns the connection that carries the body.
 		if name == "Host" || name == "Content-Length" || name == "Expect" || hopByHop(name, connection) ||
-			reserved(name) {
+			reserved(name) || x.route.replaces(name) {
 			continue
 		}
 		for _, v := range values {
-			add(name, v)
+			add(spelled(name), v)
 		}
 	}
 	if httpguts.HeaderValuesContainsToken(h["Te"], "trailers") {
 		add("Te", "trailers")
 	}
+	for _, h := range x.added {
+		add(h.Name, h.Value)
+	}
+	own := func(name, value string) {
+		if !x.route.replaces(name) {
+			add(name, value)
+		}
+	}
 	proto, port := "http", "80"
-	if x.r.TLS != nil {
+	if x.secure {
 		proto, port = "https", "443"
 	}
 	client := x.client.String()
-	add("X-Forwarded-For", client)
-	add("X-Forwarded-Host", x.r.Host)
-	add("X-Forwarded-Port", port)
-	add("X-Forwarded-Proto", proto)
-	add("X-Real-Ip", client)
+	own("X-Forwarded-For", client)
+	own("X-Forwarded-Host", x.r.Host)
+	own("X-Forwarded-Port", port)
+	own("X-Forwarded-Proto", proto)
+	own("X-Real-Ip", client)
 	if x.client.Is6() {
 		client = `"[` + client + `]"` // RFC 7239, section 6
 	}
-	add("Forwarded", "for="+client+`;host="`+x.r.Host+`";proto=`+proto)
+	own("Forwarded", "for="+client+`;host="`+x.r.Host+`";proto=`+proto)
 }
 
 // upgradeOf returns the protocol that a request asks to switch to, or "". It ignores a switch to HTTP/2, which would

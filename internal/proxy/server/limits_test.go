@@ -37,7 +37,7 @@ func TestIdleClients(t *testing.T) {
 	bothVersions(t, func(t *testing.T, version int) {
 		r := newRig(t, func(l *Limits) { l.Idle = time.Second })
 		r.read(r.client(version).Get("https://shop.test/"))
-		r.eventually("the connection is closed", func() bool { return r.open.Load() == 0 })
+		r.eventually("the connection is closed", func() bool { return r.peers.count() == 0 })
 	})
 }
 
@@ -93,7 +93,7 @@ func TestFinish(t *testing.T) {
 	defer cancel()
 	done := make(chan struct{})
 	go func() { r.Finish(ctx, 0); close(done) }()
-	r.eventually("only the WebSocket is left", func() bool { return r.open.Load() == 1 })
+	r.eventually("only the WebSocket is left", func() bool { return r.peers.count() == 1 })
 	r.echoes(ws, ws)
 	ws.Close()
 	if <-done; ctx.Err() != nil {

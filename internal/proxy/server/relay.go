@@ -4,8 +4,11 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/klauspost/compress/gzip"
 )
 
 // buffer holds a part of a body.
@@ -24,6 +27,12 @@ func (x *exchange) relay(resp *http.Response, arrived bool) error {
 	for name := range resp.Trailer {
 		h.Add("Trailer", name)
 	}
+	x.setCookies(h)
+	if x.compresses(resp, h) {
+		x.gzip = compressors.Get().(*gzip.Writer)
+		x.gzip.Reset(x.w)
+		defer compressors.Put(x.gzip)
+	}
 	x.body.answered()
 	x.begin(resp.StatusCode)
 	if resp.ContentLength < 0 && !arrived {
@@ -33,9 +42,17 @@ func (x *exchange) relay(resp *http.Response, arrived bool) error {
 	}
 	buf := buffers.Get().(*buffer)
 	defer buffers.Put(buf)
+	// A stream may be quiet once it has begun, and one of events from its start.
+	if resp.ContentLength < 0 && (isGRPC(x.r) || strings.HasPrefix(h.Get("Content-Type"), "text/event-stream")) {
+		x.awaited = time.Time{}
+	}
 	for {
 		n, err := resp.Body.Read(buf[:])
+		if err != nil && err != io.EOF && n == 0 {
+			return err
+		}
 		// net/http sends the last part when the handler returns. Before trailers it must not compute a length.
+		x.awaited = time.Time{}
 		if err := x.send(buf[:n], err != io.EOF || len(resp.Trailer) > 0); err != nil {
 			return err
 		}
@@ -43,6 +60,15 @@ func (x *exchange) relay(resp *http.Response, arrived bool) error {
 			break
 		} else if err != nil {
 			return err
+		}
+		if resp.ContentLength > 0 {
+			x.awaited = time.Now()
+		}
+	}
+	if x.gzip != nil {
+		x.limitWrite()
+		if err := x.gzip.Close(); err != nil {
+			return errors.Join(errClient, err)
 		}
 	}
 	for name, values := range resp.Trailer {
@@ -58,11 +84,16 @@ func (x *exchange) relay(resp *http.Response, arrived bool) error {
 // send writes a part of the response's body.
 func (x *exchange) send(p []byte, flush bool) (err error) {
 	x.limitWrite()
-	if len(p) > 0 {
+	switch x.sent += int64(len(p)); {
+	case len(p) == 0:
+	case x.gzip == nil:
 		_, err = x.w.Write(p)
-		x.sent += int64(len(p))
+	default:
+		if _, err = x.gzip.Write(p); flush && err == nil {
+			err = x.gzip.Flush()
+		}
 	}
-	if flush && err == nil {
+	if flush && err == nil && !x.asks {
 		if err = x.control.Flush(); err == nil {
 			// In HTTP/2 the deadline would also end a stream that only waits for the replica.
 			err = x.control.SetWriteDeadline(time.Time{})

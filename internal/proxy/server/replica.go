@@ -17,6 +17,10 @@ const (
 	// freshTime is how long a connection may have been idle for a request that can't be repeated. Servers close idle
 	// connections after 2 s or more, and such a request must not meet that moment.
 	freshTime = time.Second
+	// Some servers close each connection right after its response, and don't say so. Until a replica has kept one, such
+	// a request gets a connection that has lasted for closeTime. After one was closed it gets none, for waryTime.
+	closeTime = 100 * time.Millisecond
+	waryTime  = time.Minute
 )
 
 // keepAlive finds a replica's dead machine while no agent reports it.
@@ -24,9 +28,13 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interva
 
 // replica has the connections to a task.
 type replica struct {
-	task    string
-	active  atomic.Int64 // requests
-	streams atomic.Int64 // those of them that may last long
+	task     string
+	active   atomic.Int64 // requests
+	streams  atomic.Int64 // those of them that may last long
+	waiting  atomic.Int64 // those that have had no response for Limits.Reach
+	answered atomic.Int64 // when the last response began, in Unix nanoseconds
+	keeps    atomic.Bool  // it has answered on a kept connection, and closed none lately
+	closed   atomic.Int64 // when it last closed a fresh connection, in Unix nanoseconds
 
 	mu    sync.Mutex
 	keep  bool // connections are kept for the next request
@@ -34,7 +42,7 @@ type replica struct {
 	open  map[*conn]bool
 	idle  map[netip.AddrPort][]*conn // oldest first
 	sweep *time.Timer                // runs while there are idle connections
-	grpc  *http.Transport
+	http2 *http.Transport
 }
 
 // busy reports whether the replica has requests that are expected to end soon.
@@ -65,23 +73,62 @@ func (r *replica) dial(ctx context.Context, addr netip.AddrPort, patience time.D
 	return c, nil
 }
 
-// take returns a kept connection that was last used after a time, or nil.
-func (r *replica) take(addr netip.AddrPort, after time.Time) *conn {
+// take returns a kept connection, or nil. safe tells that the request can be repeated.
+func (r *replica) take(addr netip.AddrPort, safe bool) *conn {
 	for {
-		r.mu.Lock()
-		idle := r.idle[addr]
-		n := len(idle) - 1
-		if n < 0 || idle[n].used.Before(after) {
-			r.mu.Unlock()
+		now := time.Now()
+		oldest, newest := now.Add(-idleTime), now.Add(idleTime)
+		switch {
+		case safe:
+		case r.keeps.Load():
+			oldest = now.Add(-freshTime)
+		case r.wary(now):
 			return nil
+		default:
+			oldest, newest = now.Add(-freshTime), now.Add(-closeTime)
 		}
-		c := idle[n]
-		idle[n], r.idle[addr] = nil, idle[:n]
-		r.mu.Unlock()
-		if c.quiet() {
+		c := r.takeBetween(addr, oldest, newest)
+		if c == nil || c.quiet() {
 			return c
 		}
+		r.noteClosed(c)
 		c.Close()
+	}
+}
+
+// takeBetween returns the newest kept connection that was last used between two times, or nil.
+func (r *replica) takeBetween(addr netip.AddrPort, oldest, newest time.Time) *conn {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	idle := r.idle[addr]
+	for i, c := range slices.Backward(idle) {
+		if c.used.Before(oldest) {
+			break
+		}
+		if !c.used.After(newest) {
+			r.idle[addr] = slices.Delete(idle, i, i+1)
+			return c
+		}
+	}
+	return nil
+}
+
+func (r *replica) wary(now time.Time) bool { return now.Sub(time.Unix(0, r.closed.Load())) < waryTime }
+
+// noteClosed notes that the replica has closed a kept connection. One that served several requests may have had its
+// number of them.
+func (r *replica) noteClosed(c *conn) {
+	if now := time.Now(); now.Sub(c.used) < freshTime && !c.reused {
+		r.keeps.Store(false)
+		r.closed.Store(now.UnixNano())
+	}
+}
+
+// noteAnswer notes that a response has begun.
+func (r *replica) noteAnswer(kept bool) {
+	now := time.Now()
+	if r.answered.Store(now.UnixNano()); kept && !r.keeps.Load() && !r.wary(now) {
+		r.keeps.Store(true)
 	}
 }
 
@@ -137,14 +184,14 @@ func (r *replica) closeIdle(before time.Time) {
 func (r *replica) keepConns(keep bool) {
 	r.mu.Lock()
 	r.keep = keep
-	grpc := r.grpc
+	http2 := r.http2
 	r.mu.Unlock()
 	if keep {
 		return
 	}
 	r.closeIdle(time.Now())
-	if grpc != nil {
-		grpc.CloseIdleConnections()
+	if http2 != nil {
+		http2.CloseIdleConnections()
 	}
 }
 

@@ -42,7 +42,7 @@ type rig struct {
 // newRig starts a Server whose limits are never reached, unless tune shortens them.
 func newRig(t testing.TB, tune ...func(*Limits)) *rig {
 	const never = time.Hour
-	limits := Limits{never, never, never, never, never, never, patience}
+	limits := Limits{never, never, never, never, never, never, patience, never, never, never, never}
 	for _, f := range tune {
 		f(&limits)
 	}

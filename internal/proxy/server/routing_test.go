@@ -259,7 +259,7 @@ func TestCountsAndLog(t *testing.T) {
 	r.get("nobody.test", "/")
 	c, _ := r.dial("GET /?delay=1s HTTP/1.1\r\nHost: plain.test\r\n\r\n")
 	_ = c.CloseWrite()
-	r.eventually("all requests end", func() bool { return r.open.Load() == 0 && r.logged() == 4 })
+	r.eventually("all requests end", func() bool { return r.peers.count() == 0 && r.logged() == 4 })
 
 	counts := r.TakeCounts()
 	route := counts.Routes["shop"]["http://plain.test"]

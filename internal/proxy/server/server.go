@@ -1,7 +1,7 @@
 // Package server is the HTTP proxy behind routes. It knows nothing of clusters: it serves the services and
 // certificates that it is given, on the sockets that it is given.
 //
-// Clients are served by net/http. Requests reach replicas over HTTP/1.1, and gRPC over HTTP/2 without TLS. The
+// Clients are served by net/http. Requests reach replicas over HTTP/1.1, and gRPC over HTTP/2. The
 // server keeps its own HTTP/1.1 connections instead of using http.Transport, for two reasons. It must know whether a
 // replica has received a request that failed. And a request that stays on one goroutine needs much less CPU time.
 package server
@@ -9,7 +9,6 @@ package server
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"log"
 	"net"
 	"net/http"
@@ -17,6 +16,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+	"golang.org/x/time/rate"
 
 	"github.com/shoalnet/shoal/internal/proxy/wire"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -37,6 +39,10 @@ type Limits struct {
 	Reach, LastReach time.Duration
 	Out              time.Duration // how long a replica that keeps failing is left out
 	Drain            time.Duration // how long Update waits for the requests of replicas that begin to drain
+	Silence          time.Duration // after which a request that its client gives up counts against the replica
+	Hold             time.Duration // for a replica, in a service that has just lost its last one
+	Auth             time.Duration // for the response of an auth service
+	Dismiss          time.Duration // for one more request, at an address that the node has given up
 }
 
 // DefaultLimits returns the limits that docs/routes.md states.
@@ -44,6 +50,7 @@ func DefaultLimits() Limits {
 	return Limits{
 		Header: 10 * time.Second, Idle: 2 * time.Minute, Stall: time.Minute,
 		Reach: time.Second, LastReach: 5 * time.Second, Out: 10 * time.Second, Drain: time.Second,
+		Silence: time.Second, Hold: 10 * time.Second, Auth: 10 * time.Second, Dismiss: 2 * time.Second,
 	}
 }
 
@@ -67,7 +74,13 @@ type Server struct {
 
 	settings atomic.Pointer[wire.Settings]
 	retired  atomic.Bool
-	open     atomic.Int64 // connections of clients
+	peers    peers
+	rates    *lru.Cache[limited, *rate.Limiter]
+
+	ctx      context.Context // ends with Close
+	cancel   context.CancelFunc
+	handoff  *handoff
+	greeting sync.WaitGroup // net/http's loop, and the connections that it hasn't got
 
 	mu        sync.Mutex
 	listeners []net.Listener
@@ -81,12 +94,20 @@ type Server struct {
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, access: accessLog{dir: cfg.LogDir, maxSize: maxLogSize, warn: cfg.Warn}}
 	s.settings.Store(&wire.Settings{})
-	s.tls = &tls.Config{GetCertificate: s.certs.get, NextProtos: []string{"h2", "http/1.1", "http/1.0"}}
+	s.tls = &tls.Config{GetCertificate: s.certificate, NextProtos: []string{"h2", "http/1.1", "http/1.0"}}
 	s.http = &http.Server{
-		Handler: http.HandlerFunc(s.serve), ConnState: s.track, ErrorLog: log.New(errorLog(cfg.Warn), "", 0),
+		Handler: http.HandlerFunc(s.serve), ConnContext: withPeer, ErrorLog: log.New(errorLog(cfg.Warn), "", 0),
 		ReadHeaderTimeout: cfg.Limits.Header, IdleTimeout: cfg.Limits.Idle, MaxHeaderBytes: maxHeaderBytes,
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxStreams, WriteByteTimeout: cfg.Limits.Stall},
+		HTTP2:     &http.HTTP2Config{MaxConcurrentStreams: maxStreams, WriteByteTimeout: cfg.Limits.Stall},
+		Protocols: new(http.Protocols),
 	}
+	s.http.Protocols.SetHTTP1(true)
+	s.http.Protocols.SetHTTP2(true)
+	s.http.Protocols.SetUnencryptedHTTP2(true)
+	s.rates, _ = lru.New[limited, *rate.Limiter](maxLimited) // it fails only for a size of 0
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.handoff = &handoff{conns: make(chan net.Conn), done: make(chan struct{})}
+	s.greeting.Go(func() { _ = s.http.Serve(s.handoff) }) // it fails only when the listener is closed
 	return s
 }
 
@@ -94,7 +115,7 @@ func New(cfg Config) *Server {
 type errorLog func(string)
 
 func (warn errorLog) Write(p []byte) (int, error) {
-	for _, prefix := range []string{"http: panic", "http2: panic", "http: Accept error"} {
+	for _, prefix := range []string{"http: panic", "http2: panic"} {
 		if strings.HasPrefix(string(p), prefix) {
 			warn(strings.TrimSpace(string(p)))
 		}
@@ -102,29 +123,12 @@ func (warn errorLog) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// track counts the open connections. A tunnel subtracts its connection itself.
-func (s *Server) track(_ net.Conn, state http.ConnState) {
-	switch state {
-	case http.StateNew:
-		s.open.Add(1)
-	case http.StateClosed:
-		s.open.Add(-1)
-	}
-}
-
-// Listen serves the connections of a socket until StopAccepting or Close.
+// Listen serves the connections of a socket until it is closed, or until StopAccepting or Close.
 func (s *Server) Listen(ln net.Listener, withTLS bool) {
-	if withTLS {
-		ln = tls.NewListener(ln, s.tls)
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.listeners = append(s.listeners, ln)
-	s.accepting.Go(func() {
-		if err := s.http.Serve(ln); !errors.Is(err, net.ErrClosed) && !errors.Is(err, http.ErrServerClosed) {
-			s.cfg.Warn("can't accept connections: " + err.Error())
-		}
-	})
+	s.accepting.Go(func() { s.accept(ln, withTLS) })
 }
 
 // Update applies changes. When it returns, no new request goes to a replica that is draining, and those under way
@@ -151,6 +155,13 @@ func (s *Server) TakeCounts() wire.Counts {
 	return c
 }
 
+// Status returns how the replicas and the clients do now.
+func (s *Server) Status() wire.Status {
+	status := s.table.status(time.Now())
+	status.Leaving = s.dismiss()
+	return status
+}
+
 // StopAccepting closes the listening sockets. From now on, each HTTP/1 connection closes after its next response.
 func (s *Server) StopAccepting() {
 	s.retired.Store(true)
@@ -168,7 +179,7 @@ func (s *Server) StopAccepting() {
 // repeat such a request.
 func (s *Server) Finish(ctx context.Context, linger time.Duration) {
 	wait := func(ctx context.Context) {
-		for s.open.Load() > 0 && sleep.For(ctx, 50*time.Millisecond) {
+		for s.peers.count() > 0 && sleep.For(ctx, 50*time.Millisecond) {
 		}
 	}
 	lingering, cancel := context.WithTimeout(ctx, linger)
@@ -181,7 +192,12 @@ func (s *Server) Finish(ctx context.Context, linger time.Duration) {
 // Close closes all connections, and writes the rest of the access log.
 func (s *Server) Close() {
 	s.StopAccepting()
+	s.cancel()
 	s.http.Close()
+	for _, p := range s.peers.where(func(*peer) bool { return true }) {
+		p.Close()
+	}
 	s.table.close()
+	s.greeting.Wait()
 	s.access.flush()
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,7 +23,9 @@ type service struct {
 	affinity time.Duration
 	clients  *simplelru.LRU[netip.Addr, visit] // nil without affinity
 	canary   int                               // percent; 0 unless both versions have replicas with a weight
-	owed     int                               // hundredths of a request that the canary is behind its share
+	vacant   time.Time                         // since when it has had no ready replica; zero: it has one
+	changed  chan struct{}                     // is closed by the next update; nil: no request waits for that
+	removed  bool
 	streams  map[*stream]bool
 }
 
@@ -30,6 +33,8 @@ type service struct {
 type member struct {
 	wire.Replica
 	*replica
+	digest   string    // of its task, for the sticky cookie
+	answers  []uint16  // ports of Former at which it has answered
 	credit   int       // of the weighted round robin
 	failures int       // in a row
 	outUntil time.Time // it is left out until then
@@ -55,7 +60,7 @@ func (s *service) update(to *wire.Service) (draining []*replica) {
 	for _, w := range to.Replicas {
 		m := old[w.Task]
 		if delete(old, w.Task); m == nil {
-			m = &member{replica: &replica{task: w.Task}}
+			m = &member{replica: &replica{task: w.Task}, digest: digest(w.Task)}
 		}
 		if w.Draining && !m.Draining {
 			draining = append(draining, m.replica)
@@ -68,6 +73,12 @@ func (s *service) update(to *wire.Service) (draining []*replica) {
 	for _, m := range old {
 		m.lose()
 	}
+	if slices.ContainsFunc(to.Replicas, func(r wire.Replica) bool { return !r.Draining && len(r.Addrs) > 0 }) {
+		s.vacant = time.Time{}
+	} else if s.vacant.IsZero() {
+		s.vacant = time.Now()
+	}
+	s.wake()
 	switch s.canary = to.Canary; {
 	case !weighted[true]:
 		s.canary = 0
@@ -88,10 +99,35 @@ func (s *service) update(to *wire.Service) (draining []*replica) {
 	return draining
 }
 
+// wake has the requests that wait for a replica look again. s.mu is held.
+func (s *service) wake() {
+	if s.changed != nil {
+		close(s.changed)
+		s.changed = nil
+	}
+}
+
+// addStatus lists the replicas that drain, fail, or keep requests waiting.
+func (s *service) addStatus(status *wire.Status, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.members {
+		if m.Draining && m.busy() {
+			status.Busy = append(status.Busy, m.Task)
+		}
+		if !m.Draining && m.leftOut(now) {
+			status.Failing = append(status.Failing, m.Task)
+		}
+		status.AddWaiting(m.Task, uint64(m.waiting.Load()))
+	}
+}
+
 // drainAll lets all replicas finish their requests, and returns them.
 func (s *service) drainAll() (draining []*replica) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.removed = true
+	s.wake()
 	for _, m := range s.members {
 		m.Draining = true
 		m.keepConns(false)

@@ -84,6 +84,7 @@ func TestBodies(t *testing.T) {
 	bothVersions(t, func(t *testing.T, version int) {
 		r := newRig(t)
 		r.set(r.origin("a"))
+		r.member(0).keeps.Store(true)
 		c, peers := r.client(version), map[string]bool{}
 		for _, size := range []int{0, 1, maxHeld, maxHeld + 1, 1 << 20} {
 			text := strings.Repeat(rand.Text(), size/26+1)[:size]

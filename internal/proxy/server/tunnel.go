@@ -19,30 +19,36 @@ func (x *exchange) tunnel(c *conn, resp *http.Response) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errClient, err)
 	}
-	defer x.open.Add(-1)
-	end := func() {
-		_ = client.SetDeadline(longAgo)
-		c.Close()
-	}
-	defer x.follow(c.replica, end)()
 	x.status, x.latency = resp.StatusCode, time.Since(x.begun)
-
-	out := stallLimited{client, x.cfg.Limits.Stall}
-	buffered.Writer.Reset(out)
+	x.setCookies(resp.Header)
+	header := make(http.Header, len(resp.Header))
+	for name, values := range resp.Header {
+		header[spelled(name)] = values
+	}
+	buffered.Writer.Reset(stallLimited{client, x.cfg.Limits.Stall})
 	// Flush returns the errors of these writes.
 	_, _ = buffered.WriteString("HTTP/1.1 101 Switching Protocols\r\n")
-	_ = resp.Header.Write(buffered)
+	_ = header.Write(buffered)
 	_, _ = buffered.WriteString("\r\n")
 	if err := buffered.Flush(); err != nil {
 		client.Close()
 		return fmt.Errorf("%w: %w", errClient, err)
 	}
+	x.splice(client, buffered.Reader, c)
+	return nil
+}
 
+// splice copies in both directions until the replica has closed its connection, or either side has failed.
+func (x *exchange) splice(client net.Conn, from io.Reader, c *conn) {
+	defer x.follow(c.replica, func() {
+		_ = client.SetDeadline(longAgo)
+		c.Close()
+	})()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		// Both readers copy through their own small buffers, so an idle tunnel needs little memory.
-		if _, err := buffered.WriteTo(struct{ io.Writer }{c}); err != nil {
+		// The readers of a WebSocket copy through their own small buffers, so an idle one needs little memory.
+		if _, err := io.Copy(struct{ io.Writer }{c.out}, from); err != nil {
 			c.Close()
 			return
 		}
@@ -50,11 +56,10 @@ func (x *exchange) tunnel(c *conn, resp *http.Response) error {
 		_ = c.tcp.CloseWrite()
 		_ = c.SetReadDeadline(time.Now().Add(x.cfg.Limits.Stall))
 	}()
-	x.sent, _ = c.in.WriteTo(out) // how a tunnel ends says nothing about the replica
+	x.sent, _ = c.in.WriteTo(stallLimited{client, x.cfg.Limits.Stall}) // how a tunnel ends says nothing about the replica
 	client.Close()
 	c.Close()
 	<-done
-	return nil
 }
 
 // stallLimited writes to a client that has a limited time to accept each part.

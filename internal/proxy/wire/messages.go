@@ -9,14 +9,24 @@ import (
 	"time"
 )
 
-// Request is a call of the agent. It has one field at most, and gets one Reply.
+// Request is a call of the agent. It asks for one thing at most, and gets one Reply.
 type Request struct {
 	// Attach asks for the proxy's State and its listening sockets. The request has a socket for Challenges.
 	Attach bool    `json:"attach,omitempty"`
 	Update *Update `json:"update,omitempty"`
 	// Listen has the port of the listening socket that comes with the request.
-	Listen uint16  `json:"listen,omitempty"`
+	Listen uint16 `json:"listen,omitempty"`
+	// At is the only address of that socket; zero: it has all.
+	At netip.Addr `json:"at,omitzero"`
+	// Close names a listening socket to close, like Listen and At.
+	Close  *Socket `json:"close,omitempty"`
 	Retire *Retire `json:"retire,omitempty"`
+}
+
+// Socket names a listening socket.
+type Socket struct {
+	At   netip.Addr `json:"at,omitzero"` // zero: all addresses
+	Port uint16     `json:"port"`
 }
 
 // Retire makes a proxy close its listening sockets, and exit after its last connection.
@@ -31,13 +41,36 @@ type Reply struct {
 	State  *State   `json:"state,omitempty"`
 	Counts Counts   `json:"counts,omitzero"` // since the last Reply
 	Log    []string `json:"log,omitempty"`   // warnings since the last Reply
+	Status Status   `json:"status,omitzero"`
+}
+
+// Status tells how a proxy's replicas and clients do at one moment. It names replicas by their tasks' IDs.
+type Status struct {
+	Busy    []string          `json:"busy,omitempty"`    // they drain, and have requests that are expected to end
+	Failing []string          `json:"failing,omitempty"` // they are left out
+	Waiting map[string]uint64 `json:"waiting,omitempty"` // requests that have had no response for a second
+	Leaving int               `json:"leaving,omitempty"` // connections at Settings.Left, without streams
+}
+
+// AddWaiting adds to a replica's waiting requests.
+func (s *Status) AddWaiting(task string, n uint64) {
+	if n == 0 {
+		return
+	}
+	if s.Waiting == nil {
+		s.Waiting = map[string]uint64{}
+	}
+	s.Waiting[task] += n
 }
 
 // State describes a proxy process to an agent that adopts it.
 type State struct {
-	Binary  string   `json:"binary"` // identifies the file that it was started from
-	Retired bool     `json:"retired,omitempty"`
-	Ports   []uint16 `json:"ports,omitempty"` // of the sockets that come with the reply
+	Binary  string       `json:"binary"` // identifies the file that it was started from
+	Retired bool         `json:"retired,omitempty"`
+	Ports   []uint16     `json:"ports,omitempty"` // of the sockets that come with the reply
+	At      []netip.Addr `json:"at,omitempty"`    // their addresses; an older proxy has none
+	// Options tells that it knows Route.Options. An older proxy would serve such a route without its protection.
+	Options bool `json:"options,omitempty"`
 }
 
 // Update changes what a proxy serves. A nil value in a map removes its key.
@@ -58,12 +91,21 @@ type Settings struct {
 	// Node is the node's address. It stands for clients on the node, and for those in Tasks.
 	Node  netip.Addr     `json:"node,omitzero"`
 	Tasks []netip.Prefix `json:"tasks,omitempty"` // source addresses of the node's tasks
+	// Trusted and ProxyProtocol are those of spec.Proxy.
+	Trusted       []netip.Prefix `json:"trusted,omitempty"`
+	ProxyProtocol bool           `json:"proxy_protocol,omitempty"`
+	// Addresses has the IP addresses of the floating addresses, by name. Left are those that another node has now.
+	Addresses map[string][]netip.Addr `json:"addresses,omitempty"`
+	Left      []netip.Addr            `json:"left,omitempty"`
+	Drained   bool                    `json:"drained,omitempty"` // the node is
 }
 
 // Certificate is a certificate chain with its key, both in PEM.
 type Certificate struct {
 	Chain []byte `json:"chain"`
 	Key   []byte `json:"key"`
+	// Logins has the secrets of the host's basic auth, by name. A host without TLS has only these.
+	Logins map[string][]byte `json:"logins,omitempty"`
 }
 
 // Service is a service with routes.
@@ -74,6 +116,7 @@ type Service struct {
 	Mode     string        `json:"mode,omitempty"`
 	Affinity time.Duration `json:"affinity,omitempty"`
 	Canary   int           `json:"canary,omitempty"` // percent of the requests
+	Wanted   bool          `json:"wanted,omitempty"` // it is to have replicas, so requests may wait for one
 	// Restricted limits the service's routes to Clients.
 	Restricted bool      `json:"restricted,omitempty"`
 	Clients    []Clients `json:"clients,omitempty"`
@@ -92,6 +135,7 @@ type Route struct {
 	HTTP    bool   `json:"http,omitempty"` // it is served without TLS
 	Service string `json:"service"`        // ID
 	Port    uint16 `json:"port"`
+	Options string `json:"options,omitempty"` // as in spec.Route
 }
 
 // Name returns the name that the route is counted under.
@@ -107,6 +151,9 @@ type Replica struct {
 	Task string `json:"task"` // ID
 	// Addrs has the address that the proxy connects to, for each port of the routes.
 	Addrs map[uint16]netip.AddrPort `json:"addrs,omitempty"`
+	// Former has the port that a route had when the replica started, by the route's present port. The replica gets
+	// the route's requests there as long as it refuses them at the present one. Addrs has both.
+	Former map[uint16]uint16 `json:"former,omitempty"`
 	// Weight is the replica's share of the requests. With 0, it gets requests only if the others fail.
 	Weight   int  `json:"weight,omitempty"`
 	Draining bool `json:"draining,omitempty"` // it finishes its requests, and gets no new ones

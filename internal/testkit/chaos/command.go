@@ -209,7 +209,7 @@ func (w *world) svcCreate(ctx context.Context, n int) {
 			args = append(args, "--publish", fmt.Sprintf("%d:80", s.port))
 		}
 		if s.replicas%2 == 0 {
-			args = append(args, "--route", name+".test:80")
+			args = append(args, "--route", name+".test:80,compress,strip-prefix=/x,response-header=X-Service:"+name)
 		}
 		args = slices.Concat(args, []string{"--stop-grace-period", "2s"}, w.features(name, s))
 		made[name] = s

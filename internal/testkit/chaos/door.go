@@ -52,6 +52,14 @@ func (w *world) endCanaries(ctx context.Context, l lists) (err error) {
 	return err
 }
 
+// mayHold reports whether one of some nodes isn't drained. A drained node is never the last resort for an address.
+func (w *world) mayHold(nodes []string) bool {
+	return slices.ContainsFunc(nodes, func(name string) bool {
+		n, known := w.model.nodes[name]
+		return known && n.availability != "drain"
+	})
+}
+
 // checkHolder wants the address in the kernel of exactly one node, which isn't drained, and which 'address ls' names.
 func (w *world) checkHolder(ctx context.Context) error {
 	var have []string

@@ -320,6 +320,8 @@ func (w *world) probeOutside(ctx context.Context, f *findings, l lists, nodes []
 				}
 			}
 		}
-		w.probeDoor(ctx, f, s, hosts)
+		if w.mayHold(nodes) {
+			w.probeDoor(ctx, f, s, hosts)
+		}
 	}
 }

@@ -21,6 +21,7 @@ var portable = []string{
 	"./internal/machine", "./internal/sorted", "./internal/cause/...", "./internal/problems", "./internal/prose",
 	"./control/...", "./ipam", "./internal/eventlog", // for snapshots
 	"./internal/routing", "./internal/calls", "./internal/ownnames", "./internal/volumehome",
+	"./internal/routeopt", "./internal/traefik", "./internal/htpasswd",
 }
 
 // TestCommands checks the layers of the command line, with the files that a build for Windows would use. What only

@@ -26,6 +26,17 @@ func (r *reader) bind(model map[string]any, docker bool) (*types.Project, error)
 			}
 		}
 	}
+	for name, s := range objects(model, "secrets") {
+		if text, ok := s[contentKey]; ok {
+			secret := p.Secrets[name]
+			if secret.Content, ok = text.(string); !ok || secret.File+secret.Environment != "" || bool(secret.External) {
+				r.warn("%s: %s is ignored: it takes a text, and only in a secret without another source",
+					r.sources.Place("secrets", name, contentKey), contentKey)
+				continue
+			}
+			p.Secrets[name] = secret
+		}
+	}
 	for name, s := range objects(model, "services") {
 		if err := r.ctx.Err(); err != nil {
 			return nil, err
@@ -44,6 +55,9 @@ func (r *reader) bind(model map[string]any, docker bool) (*types.Project, error)
 	}
 	return p, nil
 }
+
+// contentKey has the text of a secret. Compose has such a key only for configs.
+const contentKey = "x-content"
 
 // projectName is the name of every project. Objects get their names from the stack.
 const projectName = "stack"

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -20,6 +22,7 @@ import (
 type settings struct {
 	announce, device    string
 	constraints, labels []string
+	failover            time.Duration
 	detach              bool
 }
 
@@ -30,6 +33,8 @@ func (s *settings) declare(cmd *cobra.Command, announce, suffix string) {
 		"ARP and NDP), route (a routing daemon on each node) or command (a program of the new holder)")
 	f.StringVar(&s.device, "interface", "", "device of the nodes that leads to the clients (default: the one whose "+
 		"subnet has the address)")
+	f.DurationVar(&s.failover, "failover-after", 0, "how long the holder may be silent until another node takes the "+
+		"address, up to 10s; for machines that pause (default: about 0.5s)")
 	f.StringArrayVar(&s.constraints, "constraint"+suffix, nil, "let only such nodes hold it, like "+
 		"node.labels.edge==yes (repeatable)")
 	f.StringArrayVar(&s.labels, "label"+suffix, nil, "set a label, KEY=VALUE (repeatable)")
@@ -45,6 +50,9 @@ func (s *settings) apply(cmd *cobra.Command, a *shoalv1.Address) error {
 	}
 	if cmd.Flags().Changed("interface") {
 		a.Interface = s.device
+	}
+	if cmd.Flags().Changed("failover-after") {
+		a.FailoverAfterMs = s.failover.Milliseconds()
 	}
 	labels, err := keyvalue.Labels(s.labels)
 	if err != nil {
@@ -123,6 +131,7 @@ func update(c *cli.Env) *cobra.Command {
 				_, err = c.API().AwaitAddress(cmd.Context(), id, "")
 			}
 			if err == nil {
+				converge.WarnOfDoors(cmd.Context(), c)
 				fmt.Fprintln(c.Out, args[0])
 			}
 			return err

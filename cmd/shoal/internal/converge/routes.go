@@ -10,6 +10,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -41,16 +43,23 @@ func awaitRoutes(
 func ServiceRoutes(ctx context.Context, c *cli.Env, quiet bool, services ...*shoalv1.Service) {
 	end := time.Now().Add(certificateWait) // for all, whose orders run at the same time
 	for _, s := range services {
+		if lostRoutes(s) {
+			WarnOfDoors(ctx, c) // it may be an auth service
+		}
 		if len(s.GetSpec().GetRoutes()) == 0 {
 			continue
 		}
 		routes := awaitRoutes(ctx, c, &shoalv1.ListRoutesRequest{Service: s.Id}, time.Until(end))
 		for _, r := range routes[:min(len(routes), maxRouteLines)] {
-			if note, ok := servedNote(r.Certificate); ok && !quiet {
+			if note, ok := servedNote(r.Certificate); ok && !quiet && !routing.Options(api.ToRoute(r.Route)).Internal {
 				fmt.Fprintf(c.Err, "%s: serves %s%s\n", r.Service, api.ToRoute(r.Route).URL(), note)
 			}
 		}
 	}
+}
+
+func lostRoutes(s *shoalv1.Service) bool {
+	return len(s.GetPreviousSpec().GetRoutes()) > len(s.GetSpec().GetRoutes())
 }
 
 // servedNote returns what clients need to know of a route's certificate, and false if it isn't usable.
@@ -67,21 +76,32 @@ func servedNote(c *shoalv1.CertificateInfo) (string, bool) {
 // SecretRoutes waits until the proxy's nodes have the new version of a secret that routes use.
 func SecretRoutes(ctx context.Context, c *cli.Env, secret string) {
 	resp, _ := c.API().Routes(ctx, &shoalv1.ListRoutesRequest{}) // older managers have no routes
-	uses := func(r *shoalv1.RouteInfo) bool { return r.Route.Secret == secret }
+	uses := func(r *shoalv1.RouteInfo) bool { return slices.Contains(api.ToRoute(r.Route).Secrets(), secret) }
 	if i := slices.IndexFunc(resp.GetRoutes(), uses); i >= 0 { // all its hosts change together
 		Routes(ctx, c, &shoalv1.ListRoutesRequest{Host: resp.Routes[i].Route.Host})
+	}
+}
+
+// WarnOfDoors says what keeps clients from routes and floating addresses, after a change that may have caused it.
+func WarnOfDoors(ctx context.Context, c *cli.Env) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // the change is made, and may have cost the managers their leader
+	defer cancel()
+	if resp, err := c.API().Routes(ctx, &shoalv1.ListRoutesRequest{WarningsOnly: true}); err == nil { // older managers can't tell
+		WarnOfRoutes(c, resp)
 	}
 }
 
 // WarnOfRoutes says why routes aren't served, or soon won't be.
 func WarnOfRoutes(c *cli.Env, list *shoalv1.ListRoutesResponse) {
 	if len(list.Routes) > 0 && len(list.Nodes) == 0 {
-		fmt.Fprintln(c.Err, "warning: no ready node can run the proxy, so no route is served: see 'shoal route config'")
+		fmt.Fprintln(c.Err, "warning:", findings.NoProxy)
 	}
-	var problems []string
+	problems := slices.Clone(list.Warnings)
 	for host, info := range client.Certificates(list.Routes) {
 		if text := client.CertificateProblem(host, info); text != "" {
 			problems = append(problems, text)
+		} else if info.Secret != "" && info.Message != "" {
+			problems = append(problems, "the certificate of "+host+" may be rejected: "+info.Message)
 		} else if len(info.Behind) > 0 {
 			problems = append(problems, fmt.Sprintf("the certificate of %s may be missing on %s", host, spec.Few(info.Behind)))
 		}
@@ -90,6 +110,6 @@ func WarnOfRoutes(c *cli.Env, list *shoalv1.ListRoutesResponse) {
 		fmt.Fprintln(c.Err, "warning:", text)
 	}
 	if more := len(problems) - maxRouteLines; more > 0 {
-		fmt.Fprintf(c.Err, "warning: %d more hosts have problems: see 'shoal route ls -o wide'\n", more)
+		fmt.Fprintf(c.Err, "warning: there are %d more problems: see 'shoal route ls -o wide' and 'shoal doctor'\n", more)
 	}
 }

@@ -4,9 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // awaitAddresses waits until other nodes hold the floating addresses of a drained node.
@@ -24,4 +28,27 @@ func awaitAddresses(ctx context.Context, c *cli.Env, node string) error {
 		}
 	}
 	return nil
+}
+
+// clientsWait bounds the wait for the clients that a drained node's proxy still has at floating addresses.
+const clientsWait = 15 * time.Second
+
+// awaitClients waits until the clients of a node's proxy have moved with the floating addresses. Streams stay.
+func awaitClients(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo) {
+	ctx, cancel := context.WithTimeout(ctx, clientsWait)
+	defer cancel()
+	for left := uint32(0); n.GetStatus() == spec.NodeReady; {
+		resp, err := c.Node().RouteStats(ctx, client.ForNode(&shoalv1.RouteStatsRequest{Service: "none"}, n.GetId()))
+		if err == nil {
+			left = resp.Msg.GetLeaving()
+		}
+		if left == 0 {
+			return // also if the node can't tell
+		}
+		if !sleep.For(ctx, 100*time.Millisecond) {
+			fmt.Fprintf(c.Err, "warning: the proxy of %s still has open requests on %d connections: wait before you switch "+
+				"it off\n", n.GetName(), left)
+			return
+		}
+	}
 }

@@ -10,6 +10,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/taskcmd"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -94,6 +95,7 @@ On a node that still works, run 'shoal leave' instead.`,
 				warn(c, lost)
 				fmt.Fprintln(c.Out, a)
 			}
+			converge.WarnOfDoors(cmd.Context(), c)
 			return nil
 		}}
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "remove a node even if it is not down")

@@ -10,6 +10,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
@@ -70,7 +71,9 @@ many others of its service are down (--update-parallelism).`,
 				if err := awaitAddresses(cmd.Context(), c, resp.Msg.GetNode().GetName()); err != nil {
 					return err
 				}
+				awaitClients(cmd.Context(), c, resp.Msg.GetNode())
 			}
+			converge.WarnOfDoors(cmd.Context(), c)
 			fmt.Fprintln(c.Out, resp.Msg.Node.Name)
 			return nil
 		}}

@@ -31,12 +31,14 @@ type configFlags struct {
 	constraints, add, rm  []string
 	accessLog             bool
 	issuer, email, caFile string
+	front                 frontFlags
+	challenges            challengeFlags
 }
 
 func config(c *cli.Env) *cobra.Command {
 	f := configFlags{set: pflag.NewFlagSet("", pflag.ContinueOnError)}
 	cmd := &cobra.Command{
-		Use: "config", Short: "Show or change the proxy's nodes and the issuer of certificates", Args: cli.Exactly(0),
+		Use: "config", Short: "Show or change the settings of the proxy and of certificates", Args: cli.Exactly(0),
 		Long: `Config changes the settings that its flags name, and shows all settings.
 
 The proxy runs on all nodes that match the constraints, while the cluster has routes. Only
@@ -45,7 +47,9 @@ previous one; they stay in use until then. Ordering from a CA accepts its terms 
 		Example: `  shoal route config
   shoal route config --constraint node.labels.edge==true --access-log
   shoal route config --email admin@example.com
-  shoal route config --issuer https://ca.internal/acme/directory --issuer-ca root.pem`,
+  shoal route config --issuer https://ca.internal/acme/directory --issuer-ca root.pem
+  shoal route config --dns-provider cloudflare --dns-secret cloudflare-token
+  shoal route config --trusted-proxy 192.0.2.0/24 --proxy-protocol`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			now, err := settings(cmd.Context(), c)
 			if err != nil {
@@ -78,6 +82,8 @@ previous one; they stay in use until then. Ordering from a CA accepts its terms 
 	f.set.StringVar(&f.email, "email", "", "e-mail address of the ACME account; empty: none")
 	f.set.StringVar(&f.caFile, "issuer-ca", "",
 		"PEM file with the CA by which the ACME directory's server is trusted; empty: the system's CAs")
+	f.front.declare(f.set)
+	f.challenges.declare(f.set)
 	cmd.Flags().AddFlagSet(f.set)
 	c.OutputFlag(cmd, "json")
 	return cmd
@@ -117,7 +123,7 @@ func (f *configFlags) apply(now *shoalv1.ShowProxyResponse) (_ *shoalv1.UpdatePr
 			return nil, err
 		}
 		if issuer.Directory != was {
-			issuer.Roots = "" // they were those of another server
+			issuer.Roots, issuer.EABKeyID, issuer.EABSecret = "", "", "" // they were those of another server
 		}
 	}
 	if f.set.Changed("email") {
@@ -128,8 +134,21 @@ func (f *configFlags) apply(now *shoalv1.ShowProxyResponse) (_ *shoalv1.UpdatePr
 			return nil, fmt.Errorf("--issuer-ca: %w", err)
 		}
 	}
+	if err := f.front.apply(f.set, &proxy); err != nil {
+		return nil, err
+	}
+	f.challenges.apply(f.set, &issuer)
 	req := &shoalv1.UpdateProxyRequest{Proxy: api.Proxy(proxy), Issuer: api.Issuer(issuer), Version: now.Version}
 	return req, cmp.Or(proxy.Validate(), issuer.Validate())
+}
+
+func readUpTo(path string, most int64) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return io.ReadAll(io.LimitReader(file, most))
 }
 
 // readRoots returns the certificates of a PEM file, or none without a file.
@@ -137,12 +156,7 @@ func readRoots(path string) (string, error) {
 	if path == "" {
 		return "", nil
 	}
-	file, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, maxFile))
+	data, err := readUpTo(path, maxFile)
 	if err != nil {
 		return "", err
 	}
@@ -155,15 +169,25 @@ func readRoots(path string) (string, error) {
 
 func showSettings(c *cli.Env, s *shoalv1.ShowProxyResponse) error {
 	out := struct {
-		Constraints []string `json:"constraints"`
-		Nodes       []string `json:"nodes"`
-		AccessLog   bool     `json:"access_log"`
-		Issuer      string   `json:"issuer"`
-		IssuerCA    string   `json:"issuer_ca"`
-		Email       string   `json:"email"`
+		Constraints   []string `json:"constraints"`
+		Nodes         []string `json:"nodes"`
+		AccessLog     bool     `json:"access_log"`
+		Issuer        string   `json:"issuer"`
+		IssuerCA      string   `json:"issuer_ca"`
+		Email         string   `json:"email"`
+		Trusted       []string `json:"trusted_proxies,omitempty"`
+		ProxyProtocol bool     `json:"proxy_protocol,omitempty"`
+		EABKeyID      string   `json:"eab_kid,omitempty"`
+		EABSecret     string   `json:"eab_secret,omitempty"`
+		DNSProvider   string   `json:"dns_provider,omitempty"`
+		DNSSecret     string   `json:"dns_secret,omitempty"`
+		DNSServer     string   `json:"dns_server,omitempty"`
+		Challenge     string   `json:"challenge,omitempty"`
 	}{
 		append([]string{}, s.Proxy.GetConstraints()...), append([]string{}, s.Nodes...), s.Proxy.GetAccessLog(),
 		cmp.Or(s.Issuer.GetDirectory(), s.DefaultDirectory), s.Issuer.GetRoots(), s.Issuer.GetEmail(),
+		s.Proxy.GetTrusted(), s.Proxy.GetProxyProtocol(), s.Issuer.GetEabKeyId(), s.Issuer.GetEabSecret(),
+		s.Issuer.GetDnsProvider(), s.Issuer.GetDnsSecret(), s.Issuer.GetDnsServer(), s.Issuer.GetChallenge(),
 	}
 	if c.Output == "json" {
 		return c.JSON(out)
@@ -181,6 +205,12 @@ func showSettings(c *cli.Env, s *shoalv1.ShowProxyResponse) error {
 	if out.Issuer != spec.IssuerCluster {
 		rows = append(rows, []string{"Issuer's CA:", roots})
 	}
-	c.Table(append(rows, []string{"E-mail:", cmp.Or(out.Email, "none")}))
+	rows = append(rows, []string{"E-mail:", cmp.Or(out.Email, "none")})
+	c.Table(append(rows, slices.DeleteFunc([][]string{
+		{"Account's key ID:", out.EABKeyID}, {"Account's secret:", out.EABSecret},
+		{"DNS provider:", out.DNSProvider}, {"DNS secret:", out.DNSSecret}, {"DNS server:", out.DNSServer},
+		{"Challenge:", out.Challenge}, {"Trusted proxies:", strings.Join(out.Trusted, " ")},
+		{"PROXY protocol:", map[bool]string{true: "on"}[out.ProxyProtocol]},
+	}, func(row []string) bool { return row[1] == "" })...))
 	return nil
 }

@@ -22,7 +22,7 @@ const renewWait = 2 * time.Minute
 // New returns the command 'route'.
 func New(c *cli.Env) *cobra.Command {
 	cmd := cli.Group("route", "Manage routes and their certificates", []string{"routes"},
-		list(c), inspect(c), renew(c), config(c), authority(c))
+		list(c), inspect(c), renew(c), config(c), authority(c), convert(c))
 	cmd.Long = `A route sends HTTP and HTTPS requests to a service by host name and path. Add routes with
 'shoal svc create --route' or 'shoal svc update --route-add'.`
 	cmd.Example = "  shoal svc update --route-add shop.example.com:8000 shop\n  shoal route ls"

@@ -27,6 +27,7 @@ type routeJSON struct {
 	Port        uint16           `json:"port"`
 	Service     string           `json:"service"` // ID
 	ServiceName string           `json:"service_name"`
+	Options     string           `json:"options,omitempty"`
 	Certificate *certificateJSON `json:"certificate,omitempty"`
 }
 
@@ -48,7 +49,7 @@ func toJSON(info *shoalv1.RouteInfo) routeJSON {
 	r := api.ToRoute(info.Route)
 	out := routeJSON{
 		Name: r.Name(), URL: r.URL(), Host: r.Host, Path: r.Path, Port: r.Port,
-		Service: info.ServiceId, ServiceName: info.Service,
+		Service: info.ServiceId, ServiceName: info.Service, Options: r.Options,
 	}
 	if c := info.Certificate; c != nil {
 		out.Certificate = &certificateJSON{
@@ -74,6 +75,13 @@ func issuerText(c *shoalv1.CertificateInfo) string {
 	return cmp.Or(c.GetIssuer(), "-")
 }
 
+func portText(port uint32) string {
+	if port == 0 { // of a redirect
+		return "-"
+	}
+	return fmt.Sprint(port)
+}
+
 func expiryText(c *shoalv1.CertificateInfo) string {
 	if c.GetSerial() == "" {
 		return "-"
@@ -89,11 +97,12 @@ func list(c *cli.Env) *cobra.Command {
 		Columns: []output.Column[route]{
 			{Head: "ROUTE", Text: func(r route) string { return api.ToRoute(r.Route).URL() }},
 			{Head: "SERVICE", Text: func(r route) string { return r.Service }},
-			{Head: "PORT", Text: func(r route) string { return fmt.Sprint(r.Route.Port) }},
+			{Head: "PORT", Text: func(r route) string { return portText(r.Route.Port) }},
 			{Head: "CERTIFICATE", Text: func(r route) string { return cmp.Or(r.Certificate.GetState(), "-") }},
 			{Head: "ISSUER", Text: func(r route) string { return issuerText(r.Certificate) }},
 			{Head: "EXPIRES", Text: func(r route) string { return expiryText(r.Certificate) }},
 			{Head: "MESSAGE", Wide: true, Text: func(r route) string { return r.Certificate.GetMessage() }},
+			{Head: "OPTIONS", Wide: true, Text: func(r route) string { return r.Route.Options }},
 		},
 		Filters: map[string]func(route, string) bool{
 			"name":        func(r route, v string) bool { return output.NameMatches(api.ToRoute(r.Route).Name(), v) },
@@ -102,7 +111,7 @@ func list(c *cli.Env) *cobra.Command {
 		},
 		Values: map[string][]string{"certificate": {
 			spec.CertificatePending, spec.CertificateValid, spec.CertificateExpiring, spec.CertificateExpired,
-			spec.CertificateFailed,
+			spec.CertificateFailed, spec.CertificateIncomplete,
 		}},
 	}
 	cmd := &cobra.Command{

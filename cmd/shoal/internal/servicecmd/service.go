@@ -65,6 +65,9 @@ func svcRm(c *cli.Env) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if len(found[0].GetSpec().GetRoutes()) > 0 {
+					defer converge.WarnOfDoors(cmd.Context(), c) // it may be an auth service
+				}
 				return c.API().RemoveService(cmd.Context(), found[0].GetId())
 			})
 		}}

@@ -29,7 +29,7 @@ const flagsDir = "cmd/shoal/internal/serviceflags"
 // flagSamples has values for the flags that accept neither a plain value nor a word of their help. A sample for NAME
 // is also one for NAME-add.
 var flagSamples = map[string][]string{
-	"route": {"http://a.test/path:7", "b.test:7,secret=pw", "c.test:7,issuer=cluster"},
+	"route": {"http://a.test/path:7,compress", "b.test:7,secret=pw", "c.test:7,issuer=cluster", "d.test:7,challenge=dns"},
 	"mount": {
 		"type=bind,source=/from,target=/to,readonly,bind-propagation=rslave,bind-recursive=writable",
 		"source=vol,target=/v,volume-nocopy,volume-driver=local,volume-label=a=b,volume-subpath=sub," +
@@ -174,7 +174,7 @@ func flagExamples(t *testing.T, command serviceflags.Command,
 	cmd.Flags().VisitAll(func(flag *pflag.Flag) {
 		const enough = 3 // one of them differs from Shoal's default and from Swarm's
 		found := 0
-		all := flag.Name == "log-opt" // each value sets another field, and some need a driver
+		all := flag.Name == "log-opt" || strings.HasPrefix(flag.Name, "route") // each value sets another field, and some need a driver
 		for i := 0; i < len(bases) && (found == 0 || all); i++ {
 			for _, value := range valuesFor(flag) {
 				after, err := apply(bases[i], "--"+flag.Name+"="+value)

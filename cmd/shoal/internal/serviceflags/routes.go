@@ -11,7 +11,8 @@ var routeSettings = []setting{
 	list{
 		name: "route", attached: true,
 		help: "send requests for a host to a port of the service: [http://]HOST[/PATH]:PORT, like shop.example.com:8000; " +
-			"add ,secret=NAME for your own certificate, or ,issuer=cluster for one of the cluster's CA (repeatable)",
+			"options follow after commas, like ,secret=NAME for your own certificate or ,basic-auth=SECRET: " +
+			"the manual's route-options.md lists them (repeatable)",
 		add: variant{help: "add or update a route, as in 'svc create --route'"},
 		rm:  variant{help: "remove a route: HOST[/PATH]", offer: ofService(routeNames)},
 		put: func(d *draft, routes []string) (err error) {

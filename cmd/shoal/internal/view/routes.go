@@ -19,7 +19,11 @@ func Entrances(s *shoalv1.Service) string {
 	}
 	routes := s.GetSpec().GetRoutes()
 	for _, r := range routes[:min(len(routes), routesInTable)] {
-		out = append(out, fmt.Sprintf("%s->%d", api.ToRoute(r).URL(), r.Port))
+		text := api.ToRoute(r).URL()
+		if r.Port != 0 { // a redirect has none
+			text += fmt.Sprintf("->%d", r.Port)
+		}
+		out = append(out, text)
 	}
 	if more := len(routes) - routesInTable; more > 0 {
 		out = append(out, fmt.Sprintf("%d more", more))

@@ -75,7 +75,7 @@ func (p *proxy) serve(c *net.UnixConn) {
 		if req.Update != nil {
 			p.update(req.Update)
 		}
-		if err != nil || fdmsg.SendLarge(c, wire.Reply{State: &wire.State{Binary: p.Binary()}}) != nil || req.Retire != nil {
+		if err != nil || fdmsg.SendLarge(c, wire.Reply{State: &wire.State{Binary: p.Binary(), Options: true}}) != nil || req.Retire != nil {
 			return
 		}
 	}

@@ -134,9 +134,12 @@ Their sockets would give a task control of the cluster or the node.`,
 			if cfg.ImageTTL < 0 {
 				return cli.UsageError(cmd, fmt.Errorf("--image-ttl %s is negative: use 0 to keep images", cfg.ImageTTL))
 			}
-			if program := cfg.Addresses.Command; program != "" {
-				if cfg.Addresses.Command, err = exec.LookPath(program); err != nil {
-					err = fmt.Errorf("--address-command: %w: give the path of a program, without arguments", err)
+			for flag, program := range map[string]*string{"address": &cfg.Addresses.Command, "dns": &cfg.DNSCommand} {
+				if *program == "" {
+					continue
+				}
+				if *program, err = exec.LookPath(*program); err != nil {
+					err = fmt.Errorf("--%s-command: %w: give the path of a program, without arguments", flag, err)
 					return cli.UsageError(cmd, err)
 				}
 			}
@@ -162,6 +165,9 @@ Their sockets would give a task control of the cluster or the node.`,
 	f.StringVar(&cfg.Addresses.Command, "address-command", "",
 		"program that moves a floating address with --announce command to this node; "+
 			"its arguments are the address's name and IP addresses (default: the node holds no such address)")
+	f.StringVar(&cfg.DNSCommand, "dns-command", "",
+		"program that sets the records of DNS challenges while this manager leads, for 'shoal route config --dns-provider "+
+			"command'; its arguments are present or cleanup, the record's name and its value")
 	f.StringArrayVar(&engineLabels, "label", nil, "set an engine label, KEY=VALUE, for placement constraints on engine.labels.KEY (repeatable); to set node.labels.KEY, use 'shoal node update --label-add'")
 	f.IntVar(&cfg.ControlPort, "control-port", agent.DefaultControlPort, "TCP port of the control API between nodes")
 	f.IntVar(&cfg.GossipPort, "gossip-port", agent.DefaultGossipPort, "TCP and UDP port for gossip between nodes")

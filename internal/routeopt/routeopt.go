@@ -1,0 +1,280 @@
+// Package routeopt reads and writes the options of a route. The managers store them as one text in one spelling, so a
+// route stays a comparable value. The proxy reads the same text.
+package routeopt
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+// MaxBytes limits the text of one route's options.
+const MaxBytes = 16 << 10
+
+// Values of Options.Match.
+const (
+	Exact   = "exact"   // only the path itself
+	Below   = "below"   // only the paths below it
+	Partial = "partial" // all paths that begin with its characters
+)
+
+// Values of Options.Scheme.
+const (
+	HTTPS = "https" // HTTP/1.1 with TLS
+	H2    = "h2"    // HTTP/2 with TLS
+	H2C   = "h2c"   // HTTP/2 without TLS
+)
+
+// TLS13 is the value of Options.MinTLS.
+const TLS13 = "1.3"
+
+// DefaultCookie is the name of the sticky cookie of a route that names none.
+const DefaultCookie = "shoal-replica"
+
+// Options are the options of a route, in the order in which the proxy applies them. docs/route-options.md describes
+// each.
+type Options struct {
+	Match     string
+	Addresses []string // names of floating addresses
+	Internal  bool
+	Trust     []netip.Prefix
+	Allow     []netip.Prefix
+	MinTLS    string // TLS13, or empty for TLS 1.2
+	Rate      Rate
+	Burst     int
+
+	Redirect       string // gets the rest of the path, and the query
+	RedirectTo     string
+	RedirectStatus int
+	CORS           []string // origins, or "*"
+
+	BasicAuth   string // the name of a secret
+	UserHeader  string
+	ForwardAuth string   // the URL of a route
+	AuthHeaders []string // a name may end with "*"
+
+	MaxBody         int64
+	StripPrefix     string
+	AddPrefix       string
+	RequestHeaders  []Header
+	ResponseHeaders []Header
+	Compress        bool
+	Sticky          string // the cookie's name
+	Scheme          string
+
+	Passthrough   bool
+	HTTPPort      int // of a route with Passthrough; 0: HTTP is redirected
+	ProxyProtocol bool
+}
+
+// Rate is a number of requests in a time.
+type Rate struct {
+	Count int
+	Per   time.Duration
+}
+
+// Header sets a header. An empty value removes it.
+type Header struct{ Name, Value string }
+
+// Item is one option as a user gives it. The value of a switch is empty.
+type Item struct{ Key, Value string }
+
+// String returns the item as Split reads it.
+func (i Item) String() string {
+	odd := func(r rune) bool { return r == ',' || r == '"' || unicode.IsSpace(r) || !unicode.IsPrint(r) }
+	switch {
+	case i.Value == "":
+		return i.Key
+	case strings.ContainsFunc(i.Value, odd) || !utf8.ValidString(i.Value):
+		return i.Key + `="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(i.Value) + `"`
+	}
+	return i.Key + "=" + i.Value
+}
+
+// Join returns items as Split reads them.
+func Join(items []Item) string {
+	texts := make([]string, len(items))
+	for i, item := range items {
+		texts[i] = item.String()
+	}
+	return strings.Join(texts, ",")
+}
+
+// Split reads KEY or KEY=VALUE, separated by commas. A value in double quotes can have commas.
+func Split(text string) (items []Item, _ error) {
+	if len(text) > MaxBytes {
+		return nil, fmt.Errorf("the options have %d bytes: use %d at most", len(text), MaxBytes)
+	}
+	for more := true; more; {
+		var part string
+		part, text, more = cutOutsideQuotes(text, func(c byte) bool { return c == ',' })
+		key, value, assigned := strings.Cut(part, "=")
+		item := Item{strings.ToLower(strings.TrimSpace(key)), strings.TrimSpace(value)}
+		if strings.HasPrefix(item.Value, `"`) {
+			if quotedLength(item.Value) != len(item.Value) {
+				return nil, fmt.Errorf("option %s: its value must end with the closing double quote", item.Key)
+			}
+			item.Value = strings.NewReplacer(`\\`, `\`, `\"`, `"`).Replace(item.Value[1 : len(item.Value)-1])
+		}
+		if assigned && item.Value == "" {
+			return nil, fmt.Errorf("option %q is empty: give it a value, or leave it out", item.Key)
+		}
+		items = append(items, item)
+	}
+	return items, nil
+}
+
+// Fields splits a list of routes at white space, except in the quoted values of options.
+func Fields(text string) (routes []string) {
+	for more := true; more; {
+		var route string
+		route, text, more = cutOutsideQuotes(text, func(c byte) bool { return strings.IndexByte(" \t\r\n\v\f", c) >= 0 })
+		if strings.Contains(route, `="`) {
+			routes = append(routes, route)
+		} else {
+			routes = append(routes, strings.Fields(route)...) // at Unicode's other spaces
+		}
+	}
+	return routes
+}
+
+// cutOutsideQuotes is strings.Cut for a separator that isn't in a quoted value.
+func cutOutsideQuotes(text string, separates func(byte) bool) (before, after string, found bool) {
+	for i := 0; i < len(text); i++ {
+		if separates(text[i]) {
+			return text[:i], text[i+1:], true
+		}
+		if strings.HasPrefix(text[i:], `="`) {
+			i += quotedLength(text[i+1:])
+		}
+	}
+	return text, "", false
+}
+
+// quotedLength returns the length of the quoted value that a text begins with, or 0 if it has no end.
+func quotedLength(text string) int {
+	for i := 1; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case '"':
+			return i + 1
+		}
+	}
+	return 0
+}
+
+// Parse reads and checks the options of a route whose path is given.
+func Parse(text, path string) (Options, error) {
+	if text == "" {
+		return Options{}, nil
+	}
+	items, err := Split(text)
+	if err != nil {
+		return Options{}, err
+	}
+	return Of(items, path)
+}
+
+// Of returns and checks the options that items give a route with a path.
+func Of(items []Item, path string) (o Options, _ error) {
+	all, seen := o.table(path), map[string]bool{}
+	for _, item := range items {
+		i := slices.IndexFunc(all, func(e entry) bool { return e.key == item.Key })
+		switch {
+		case i < 0:
+			return o, fmt.Errorf("option %.40q is unknown: use secret, issuer, challenge or one of %s, and give each "+
+				"route on its own", item.Key, strings.Join(Keys(), ", "))
+		case seen[item.Key] && !all[i].repeats:
+			return o, fmt.Errorf("option %s is repeated: give it once", item.Key)
+		}
+		if err := all[i].set(item.Value); err != nil {
+			return o, fmt.Errorf("option %s: %.80q is not valid: %w", item.Key, item.Value, err)
+		}
+		seen[item.Key] = true
+	}
+	return o, o.check(path)
+}
+
+// Keys returns the names of all options.
+func Keys() (keys []string) {
+	for _, e := range new(Options).table("") {
+		keys = append(keys, e.key)
+	}
+	return keys
+}
+
+// Switch reports whether an option can stand without a value.
+func Switch(key string) bool {
+	return slices.ContainsFunc(new(Options).table("/path"), func(e entry) bool { return e.key == key && e.set("") == nil })
+}
+
+// Items returns the options in the one spelling that is stored.
+func (o Options) Items() (items []Item) {
+	for _, e := range o.table("") {
+		for _, value := range e.get() {
+			items = append(items, Item{e.key, value})
+		}
+	}
+	return items
+}
+
+// String returns the options as they are stored.
+func (o Options) String() string { return Join(o.Items()) }
+
+// Redirects reports whether the proxy answers all requests itself.
+func (o Options) Redirects() bool { return o.Redirect != "" || o.RedirectTo != "" }
+
+// check refuses options that would have no effect together.
+func (o Options) check(path string) error {
+	for _, rule := range []struct {
+		broken bool
+		why    string
+	}{
+		{o.Burst > 0 && o.Rate.Count == 0, "burst needs the option rate"},
+		{o.RedirectStatus != 0 && !o.Redirects(), "redirect-status needs the option redirect or redirect-to"},
+		{o.Redirect != "" && o.RedirectTo != "", "redirect and redirect-to exclude each other: use one of them"},
+		{o.UserHeader != "" && o.BasicAuth == "", "user-header needs the option basic-auth"},
+		{len(o.AuthHeaders) > 0 && o.ForwardAuth == "", "auth-header needs the option forward-auth"},
+		{(o.HTTPPort != 0 || o.ProxyProtocol) && !o.Passthrough, "http-port and proxy-protocol need the option passthrough"},
+		{o.Passthrough && path != "", "a route with passthrough can't have a path, because TLS hides it"},
+		{o.Match != "" && o.Match != Exact && path == "", "match=" + o.Match + " needs a path"},
+	} {
+		if rule.broken {
+			return errors.New(rule.why)
+		}
+	}
+	switch {
+	case o.Passthrough:
+		return o.only("passthrough", "address allow http-port proxy-protocol")
+	case o.Internal:
+		return o.only("internal", "strip-prefix add-prefix request-header scheme")
+	case o.Redirects():
+		return o.only("redirect", "match address trust allow min-tls rate burst redirect-to redirect-status response-header")
+	}
+	return nil
+}
+
+// only refuses all options but one, and those that go with it.
+func (o Options) only(key, others string) error {
+	for _, item := range o.Items() {
+		if item.Key != key && !slices.Contains(strings.Fields(others), item.Key) {
+			return fmt.Errorf("option %s has no effect on a route with %s: leave it out", item.Key, key)
+		}
+	}
+	return nil
+}
+
+func parseNumber(text string, most int) (int, error) {
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 1 || n > most {
+		return 0, fmt.Errorf("use a number from 1 to %d", most)
+	}
+	return n, nil
+}
