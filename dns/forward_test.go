@@ -569,7 +569,9 @@ func TestStaleAnswersOnlyIfAsked(t *testing.T) {
 		ask(t, addr, "udp", "example.com", mdns.TypeA)
 		for _, k := range s.forward.cache.Keys() {
 			c, _ := s.forward.cache.Peek(k)
+			s.forward.mu.Lock()
 			old := *c
+			s.forward.mu.Unlock()
 			old.expires = time.Now().Add(-time.Second)
 			s.forward.cache.Add(k, &old)
 		}
@@ -594,7 +596,9 @@ func TestStaleAnswersOnlyIfAsked(t *testing.T) {
 		// No longer than was asked for.
 		for _, k := range s.forward.cache.Keys() {
 			c, _ := s.forward.cache.Peek(k)
+			s.forward.mu.Lock()
 			old := *c
+			s.forward.mu.Unlock()
 			old.expires = time.Now().Add(-stale - time.Second)
 			s.forward.cache.Add(k, &old)
 		}
@@ -618,7 +622,9 @@ func TestAStaleAnswerIsNotWaitedFor(t *testing.T) {
 	ask(t, addr, "udp", "example.com", mdns.TypeA)
 	for _, k := range s.forward.cache.Keys() {
 		c, _ := s.forward.cache.Peek(k)
+		s.forward.mu.Lock()
 		old := *c
+		s.forward.mu.Unlock()
 		old.expires = time.Now().Add(-time.Second)
 		s.forward.cache.Add(k, &old)
 	}
