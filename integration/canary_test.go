@@ -283,6 +283,9 @@ func TestCanaryInStack(t *testing.T) {
 	write(2, "canary: 60%")
 	f.deploy("", 0, "canary 2/2 running, with 60%")
 	write(1, "")
+	f.deploy("", 0, "Updating service")
+	f.keeps("web", old)
+	f.ok("node1", "shoal svc update --canary 20%% --hostname v2 shop_web") // no file ends this one
 	f.deploy("", 0, "Nothing has changed")
 	write(2, "")
 	f.refused("", "svc promote shop_web")
