@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"connectrpc.com/connect"
 
@@ -51,7 +52,8 @@ func doorWarnings(st *state.State, services []spec.Service) (warnings []string) 
 	if len(d.Addresses) > 0 {
 		d.Nodes = st.Nodes()
 	}
-	d.Named = func(address string) bool { return len(st.AddressUsers()[address]) > 0 }
+	users := sync.OnceValue(st.AddressUsers)
+	d.Named = func(address string) bool { return len(users()[address]) > 0 }
 	d.Denies = func(id string) bool {
 		n, err := st.Network(id)
 		return id != "" && err == nil && n.Policy == spec.PolicyDeny
