@@ -70,7 +70,9 @@ func (s *Server) newExchange(p *peer, r *http.Request) *exchange {
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	p := r.Context().Value(peerKey{}).(*peer)
-	p.prepare(r)
+	if r.ProtoMajor == 2 {
+		growStack(0)
+	}
 	x := s.newExchange(p, r)
 	x.w, x.control = w, *http.NewResponseController(w)
 	if x.target = r.RequestURI; !strings.HasPrefix(x.target, "/") {

@@ -1,9 +1,6 @@
 package server
 
-import (
-	"net/http"
-	"runtime"
-)
+import "runtime"
 
 // This file saves CPU time in net/http's HTTP/2, which has a goroutine for each request and for each write.
 
@@ -16,13 +13,6 @@ const requestStack = 10 << 10
 func growStack(i int) byte {
 	var room [requestStack]byte
 	return room[i]
-}
-
-// prepare readies the goroutine and the connection of a request.
-func (p *peer) prepare(r *http.Request) {
-	if r.ProtoMajor == 2 {
-		growStack(0)
-	}
 }
 
 // Write lets the connection's other requests go on first. Their frames then share the next write.
