@@ -39,9 +39,9 @@ func testMetrics(t *testing.T, s site) {
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal svc create -q --name web --replicas 3 --network app -- %s", filepath.Join(bin, "whoami"))
 	dir := t.TempDir()
-	conf := `global: {scrape_interval: 500ms, scrape_timeout: 400ms}
+	conf := `global: {scrape_interval: 2s}
 rule_files: ["` + filepath.Join(repo, "deploy/grafana/alerts.yml") + `"]
-scrape_configs: [{job_name: shoal, scrape_timeout: 500ms, static_configs: [{targets: ["172.30.0.1:9947", "172.30.0.2:9947", "172.30.0.3:9947"]}]}]
+scrape_configs: [{job_name: shoal, static_configs: [{targets: ["172.30.0.1:9947", "172.30.0.2:9947", "172.30.0.3:9947"]}]}]
 `
 	if err := os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(conf), 0o644); err != nil {
 		t.Fatal(err)

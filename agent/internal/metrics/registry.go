@@ -77,8 +77,22 @@ func (m *Registry) Passed(name string, p reconcile.Pass) {
 // Handler serves what there is to tell. A part that can't be read is left out,
 // counted (promhttp_metric_handler_errors_total) and logged.
 func (m *Registry) Handler() http.Handler {
-	return promhttp.HandlerFor(m.reg, promhttp.HandlerOpts{Registry: m.reg, ErrorHandling: promhttp.ContinueOnError,
-		ErrorLog: errorLog{m.log}, MaxRequestsInFlight: metricsAtOnce, Timeout: metricsTimeout})
+	return http.TimeoutHandler(m.scrapes(), metricsTimeout, fmt.Sprintf("Exceeded configured timeout of %v.\n", metricsTimeout))
+}
+
+// scrapes is Handler without its limit of time.
+func (m *Registry) scrapes() http.Handler {
+	h := promhttp.HandlerFor(m.reg, promhttp.HandlerOpts{Registry: m.reg, ErrorHandling: promhttp.ContinueOnError,
+		ErrorLog: errorLog{m.log}, MaxRequestsInFlight: metricsAtOnce})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { h.ServeHTTP(lenient{w}, r) })
+}
+
+// lenient discards what a scraper no longer waits for. promhttp would count and log an error for each metric.
+type lenient struct{ http.ResponseWriter }
+
+func (l lenient) Write(b []byte) (int, error) {
+	_, _ = l.ResponseWriter.Write(b)
+	return len(b), nil
 }
 
 type errorLog struct{ log *slog.Logger }
