@@ -174,7 +174,7 @@ func New(cfg Config) *Dataplane {
 		d.planes = append(d.planes, d.Sockets)
 	}
 	var rules policy.Memo
-	d.Policy = newLoop(part[policy.State]{"policy", rules.Desired, policy.Reads, d.readsPolicy}, policy.Target{Dataplane: cfg.Policy}, options(len(d.planes)))
+	d.Policy = newLoop(part[policy.State]{"policy", rules.Desired, policy.Reads, d.readsPolicy}, policy.Target{Dataplane: rulesOf(cfg)}, options(len(d.planes)))
 	d.Policy.update = rules.Update
 	if cfg.Policy != nil {
 		d.planes = append(d.planes, d.Policy)

@@ -18,6 +18,13 @@ type Dataplane interface {
 	Apply(ctx context.Context, op reconcile.Op) error
 }
 
+// RuleFollower is a Dataplane that can carry networks that are Policed. Each change of their rules has to pass it.
+type RuleFollower interface {
+	// ChangeRules calls change, which changes the rules of a network's namespace. From then on, a client's
+	// packets pass by the rules only after the new ones have accepted one. It may be called from any goroutine.
+	ChangeRules(netns string, change func() error) error
+}
+
 // Reason adds to a fixed reason which parts of a Dataplane stand back at present, and why. A
 // Dataplane tells that by an optional method StandsBack. d may be nil.
 func Reason(d Dataplane, fixed string) string {

@@ -40,7 +40,9 @@ type Network struct {
 	Fast bool
 	// Bypass (wanted only): the network may use the host bypass, if the node has it.
 	Bypass bool
-	// Sockets (wanted only): its tasks may have connections that were balanced in their sockets.
+	// Policed (wanted only): it has rules of services. See [RuleFollower].
+	Policed bool
+	// Sockets (wanted only): its tasks may have connections that were balanced in their sockets. They need Fast.
 	Sockets bool
 
 	// Absent (observed only): the namespace or its VXLAN device doesn't exist yet.
@@ -50,12 +52,11 @@ type Network struct {
 	Fault string
 }
 
-// Desired returns what a View asks of this node's kernel. Rules of services judge each packet, so
-// that a connection ends when it is no longer allowed: their networks have no fast path.
+// Desired returns what a View asks of this node's kernel.
 func Desired(v *spec.View) State {
 	var s State
 	for _, n := range v.Networks {
-		w := Network{Netns: spec.OverlayNetns(v.Instance, n), Name: n.Name, Fast: Eligible(n) && !v.Policed(n.ID), Sockets: maySocket(n)}
+		w := Network{Netns: spec.OverlayNetns(v.Instance, n), Name: n.Name, Fast: Eligible(n), Policed: v.Policed(n.ID), Sockets: maySocket(n)}
 		// The bypass sends plain text, and needs the egress link.
 		w.Bypass = w.Fast && !n.Encrypted && !n.Internal && n.Driver != spec.DriverBridge && v.Underlay.Addr.Is4()
 		if w.Bypass {

@@ -185,8 +185,7 @@ func ValidatePolicy(p string) error {
 }
 
 // Policed tells whether connections on a network are checked: it denies by default, or a
-// service on it has rules. Whatever carries packets of such a network has to pass them through
-// its namespace, where the rules are.
+// service on it has rules. The rules are in its namespace.
 func (v *View) Policed(network string) bool {
 	if n, ok := v.Network(network); !ok || n.Policy == PolicyDeny {
 		return ok

@@ -59,8 +59,9 @@ type fastRepeat struct {
 		Sport uint16
 		Dport uint16
 	}
-	From uint32
-	Way  struct {
+	From       uint32
+	Generation uint32
+	Way        struct {
 		_  structs.HostLayout
 		To struct {
 			_     structs.HostLayout
@@ -77,7 +78,7 @@ type fastRepeat struct {
 		}
 	}
 	Node uint16
-	_    [6]byte
+	_    [2]byte
 }
 
 type fastRetry struct {
@@ -156,6 +157,14 @@ type fastVisit struct {
 		Dport uint16
 	}
 	State uint32
+	Src   struct {
+		_    structs.HostLayout
+		Word [4]uint32
+	}
+	Dst struct {
+		_    structs.HostLayout
+		Word [4]uint32
+	}
 }
 
 type fastWelcome struct {
@@ -181,6 +190,7 @@ const (
 	fastMapCopies        = "copies"
 	fastMapCrossing      = "crossing"
 	fastMapFins          = "fins"
+	fastMapGenerations   = "generations"
 	fastMapInTurn        = "in_turn"
 	fastMapPaused        = "paused"
 	fastMapPeers         = "peers"
@@ -188,6 +198,7 @@ const (
 	fastMapRetries       = "retries"
 	fastMapRoutes        = "routes"
 	fastMapRoutes6       = "routes6"
+	fastMapSeals         = "seals"
 	fastMapServers       = "servers"
 	fastMapStalls        = "stalls"
 	fastMapStirred       = "stirred"
@@ -199,7 +210,6 @@ const (
 	fastProgShoalFast    = "shoal_fast"
 	fastProgShoalLearn   = "shoal_learn"
 	fastProgShoalReceive = "shoal_receive"
-	fastProgShoalRescue  = "shoal_rescue"
 	fastProgShoalSend    = "shoal_send"
 	fastVarByKernel      = "by_kernel"
 	fastVarBypassMark    = "bypass_mark"
@@ -207,6 +217,7 @@ const (
 	fastVarCookie        = "cookie"
 	fastVarHalfClosedMs  = "half_closed_ms"
 	fastVarHasNat        = "has_nat"
+	fastVarHasRules      = "has_rules"
 	fastVarHasVisits     = "has_visits"
 	fastVarHold          = "hold"
 	fastVarHostEnd       = "host_end"
@@ -215,8 +226,10 @@ const (
 	fastVarMaySend       = "may_send"
 	fastVarNodeMark      = "node_mark"
 	fastVarNodeTable     = "node_table"
+	fastVarOnTrial       = "on_trial"
 	fastVarOpenMs        = "open_ms"
 	fastVarPort          = "port"
+	fastVarSecret        = "secret"
 	fastVarTakesLarge    = "takes_large"
 	fastVarUdpLeft       = "udp_left"
 	fastVarVni           = "vni"
@@ -271,7 +284,6 @@ type fastProgramSpecs struct {
 	ShoalFast    *ebpf.ProgramSpec `ebpf:"shoal_fast"`
 	ShoalLearn   *ebpf.ProgramSpec `ebpf:"shoal_learn"`
 	ShoalReceive *ebpf.ProgramSpec `ebpf:"shoal_receive"`
-	ShoalRescue  *ebpf.ProgramSpec `ebpf:"shoal_rescue"`
 	ShoalSend    *ebpf.ProgramSpec `ebpf:"shoal_send"`
 }
 
@@ -279,24 +291,26 @@ type fastProgramSpecs struct {
 //
 // It can be passed ebpf.CollectionSpec.Assign.
 type fastMapSpecs struct {
-	Calls    *ebpf.MapSpec `ebpf:"calls"`
-	Copies   *ebpf.MapSpec `ebpf:"copies"`
-	Crossing *ebpf.MapSpec `ebpf:"crossing"`
-	Fins     *ebpf.MapSpec `ebpf:"fins"`
-	InTurn   *ebpf.MapSpec `ebpf:"in_turn"`
-	Paused   *ebpf.MapSpec `ebpf:"paused"`
-	Peers    *ebpf.MapSpec `ebpf:"peers"`
-	Recent   *ebpf.MapSpec `ebpf:"recent"`
-	Retries  *ebpf.MapSpec `ebpf:"retries"`
-	Routes   *ebpf.MapSpec `ebpf:"routes"`
-	Routes6  *ebpf.MapSpec `ebpf:"routes6"`
-	Servers  *ebpf.MapSpec `ebpf:"servers"`
-	Stalls   *ebpf.MapSpec `ebpf:"stalls"`
-	Stirred  *ebpf.MapSpec `ebpf:"stirred"`
-	Treated  *ebpf.MapSpec `ebpf:"treated"`
-	Visits   *ebpf.MapSpec `ebpf:"visits"`
-	Watched  *ebpf.MapSpec `ebpf:"watched"`
-	Welcomes *ebpf.MapSpec `ebpf:"welcomes"`
+	Calls       *ebpf.MapSpec `ebpf:"calls"`
+	Copies      *ebpf.MapSpec `ebpf:"copies"`
+	Crossing    *ebpf.MapSpec `ebpf:"crossing"`
+	Fins        *ebpf.MapSpec `ebpf:"fins"`
+	Generations *ebpf.MapSpec `ebpf:"generations"`
+	InTurn      *ebpf.MapSpec `ebpf:"in_turn"`
+	Paused      *ebpf.MapSpec `ebpf:"paused"`
+	Peers       *ebpf.MapSpec `ebpf:"peers"`
+	Recent      *ebpf.MapSpec `ebpf:"recent"`
+	Retries     *ebpf.MapSpec `ebpf:"retries"`
+	Routes      *ebpf.MapSpec `ebpf:"routes"`
+	Routes6     *ebpf.MapSpec `ebpf:"routes6"`
+	Seals       *ebpf.MapSpec `ebpf:"seals"`
+	Servers     *ebpf.MapSpec `ebpf:"servers"`
+	Stalls      *ebpf.MapSpec `ebpf:"stalls"`
+	Stirred     *ebpf.MapSpec `ebpf:"stirred"`
+	Treated     *ebpf.MapSpec `ebpf:"treated"`
+	Visits      *ebpf.MapSpec `ebpf:"visits"`
+	Watched     *ebpf.MapSpec `ebpf:"watched"`
+	Welcomes    *ebpf.MapSpec `ebpf:"welcomes"`
 }
 
 // fastVariableSpecs contains global variables before they are loaded into the kernel.
@@ -309,6 +323,7 @@ type fastVariableSpecs struct {
 	Cookie       *ebpf.VariableSpec `ebpf:"cookie"`
 	HalfClosedMs *ebpf.VariableSpec `ebpf:"half_closed_ms"`
 	HasNat       *ebpf.VariableSpec `ebpf:"has_nat"`
+	HasRules     *ebpf.VariableSpec `ebpf:"has_rules"`
 	HasVisits    *ebpf.VariableSpec `ebpf:"has_visits"`
 	Hold         *ebpf.VariableSpec `ebpf:"hold"`
 	HostEnd      *ebpf.VariableSpec `ebpf:"host_end"`
@@ -317,8 +332,10 @@ type fastVariableSpecs struct {
 	MaySend      *ebpf.VariableSpec `ebpf:"may_send"`
 	NodeMark     *ebpf.VariableSpec `ebpf:"node_mark"`
 	NodeTable    *ebpf.VariableSpec `ebpf:"node_table"`
+	OnTrial      *ebpf.VariableSpec `ebpf:"on_trial"`
 	OpenMs       *ebpf.VariableSpec `ebpf:"open_ms"`
 	Port         *ebpf.VariableSpec `ebpf:"port"`
+	Secret       *ebpf.VariableSpec `ebpf:"secret"`
 	TakesLarge   *ebpf.VariableSpec `ebpf:"takes_large"`
 	UdpLeft      *ebpf.VariableSpec `ebpf:"udp_left"`
 	Vni          *ebpf.VariableSpec `ebpf:"vni"`
@@ -347,24 +364,26 @@ func (o *fastObjects) Close() error {
 //
 // It can be passed to loadFastObjects or ebpf.CollectionSpec.LoadAndAssign.
 type fastMaps struct {
-	Calls    *ebpf.Map `ebpf:"calls"`
-	Copies   *ebpf.Map `ebpf:"copies"`
-	Crossing *ebpf.Map `ebpf:"crossing"`
-	Fins     *ebpf.Map `ebpf:"fins"`
-	InTurn   *ebpf.Map `ebpf:"in_turn"`
-	Paused   *ebpf.Map `ebpf:"paused"`
-	Peers    *ebpf.Map `ebpf:"peers"`
-	Recent   *ebpf.Map `ebpf:"recent"`
-	Retries  *ebpf.Map `ebpf:"retries"`
-	Routes   *ebpf.Map `ebpf:"routes"`
-	Routes6  *ebpf.Map `ebpf:"routes6"`
-	Servers  *ebpf.Map `ebpf:"servers"`
-	Stalls   *ebpf.Map `ebpf:"stalls"`
-	Stirred  *ebpf.Map `ebpf:"stirred"`
-	Treated  *ebpf.Map `ebpf:"treated"`
-	Visits   *ebpf.Map `ebpf:"visits"`
-	Watched  *ebpf.Map `ebpf:"watched"`
-	Welcomes *ebpf.Map `ebpf:"welcomes"`
+	Calls       *ebpf.Map `ebpf:"calls"`
+	Copies      *ebpf.Map `ebpf:"copies"`
+	Crossing    *ebpf.Map `ebpf:"crossing"`
+	Fins        *ebpf.Map `ebpf:"fins"`
+	Generations *ebpf.Map `ebpf:"generations"`
+	InTurn      *ebpf.Map `ebpf:"in_turn"`
+	Paused      *ebpf.Map `ebpf:"paused"`
+	Peers       *ebpf.Map `ebpf:"peers"`
+	Recent      *ebpf.Map `ebpf:"recent"`
+	Retries     *ebpf.Map `ebpf:"retries"`
+	Routes      *ebpf.Map `ebpf:"routes"`
+	Routes6     *ebpf.Map `ebpf:"routes6"`
+	Seals       *ebpf.Map `ebpf:"seals"`
+	Servers     *ebpf.Map `ebpf:"servers"`
+	Stalls      *ebpf.Map `ebpf:"stalls"`
+	Stirred     *ebpf.Map `ebpf:"stirred"`
+	Treated     *ebpf.Map `ebpf:"treated"`
+	Visits      *ebpf.Map `ebpf:"visits"`
+	Watched     *ebpf.Map `ebpf:"watched"`
+	Welcomes    *ebpf.Map `ebpf:"welcomes"`
 }
 
 func (m *fastMaps) Close() error {
@@ -373,6 +392,7 @@ func (m *fastMaps) Close() error {
 		m.Copies,
 		m.Crossing,
 		m.Fins,
+		m.Generations,
 		m.InTurn,
 		m.Paused,
 		m.Peers,
@@ -380,6 +400,7 @@ func (m *fastMaps) Close() error {
 		m.Retries,
 		m.Routes,
 		m.Routes6,
+		m.Seals,
 		m.Servers,
 		m.Stalls,
 		m.Stirred,
@@ -400,6 +421,7 @@ type fastVariables struct {
 	Cookie       *ebpf.Variable `ebpf:"cookie"`
 	HalfClosedMs *ebpf.Variable `ebpf:"half_closed_ms"`
 	HasNat       *ebpf.Variable `ebpf:"has_nat"`
+	HasRules     *ebpf.Variable `ebpf:"has_rules"`
 	HasVisits    *ebpf.Variable `ebpf:"has_visits"`
 	Hold         *ebpf.Variable `ebpf:"hold"`
 	HostEnd      *ebpf.Variable `ebpf:"host_end"`
@@ -408,8 +430,10 @@ type fastVariables struct {
 	MaySend      *ebpf.Variable `ebpf:"may_send"`
 	NodeMark     *ebpf.Variable `ebpf:"node_mark"`
 	NodeTable    *ebpf.Variable `ebpf:"node_table"`
+	OnTrial      *ebpf.Variable `ebpf:"on_trial"`
 	OpenMs       *ebpf.Variable `ebpf:"open_ms"`
 	Port         *ebpf.Variable `ebpf:"port"`
+	Secret       *ebpf.Variable `ebpf:"secret"`
 	TakesLarge   *ebpf.Variable `ebpf:"takes_large"`
 	UdpLeft      *ebpf.Variable `ebpf:"udp_left"`
 	Vni          *ebpf.Variable `ebpf:"vni"`
@@ -426,7 +450,6 @@ type fastPrograms struct {
 	ShoalFast    *ebpf.Program `ebpf:"shoal_fast"`
 	ShoalLearn   *ebpf.Program `ebpf:"shoal_learn"`
 	ShoalReceive *ebpf.Program `ebpf:"shoal_receive"`
-	ShoalRescue  *ebpf.Program `ebpf:"shoal_rescue"`
 	ShoalSend    *ebpf.Program `ebpf:"shoal_send"`
 }
 
@@ -436,7 +459,6 @@ func (p *fastPrograms) Close() error {
 		p.ShoalFast,
 		p.ShoalLearn,
 		p.ShoalReceive,
-		p.ShoalRescue,
 		p.ShoalSend,
 	)
 }

@@ -78,12 +78,14 @@ func (d device) has(name string, sides []uint32) bool {
 	return len(d.filters) == len(sides) && !slices.ContainsFunc(sides, func(side uint32) bool { return d.program(side, name) == 0 })
 }
 
-// runs reports whether the device has a program whose name has a prefix, other than one name.
-func (d device) runs(prefix, except string) bool {
-	return slices.ContainsFunc(d.filters, func(f netlink.Filter) bool {
-		b, ok := f.(*netlink.BpfFilter)
-		return ok && strings.HasPrefix(b.Name, prefix+"-") && b.Name != except
-	})
+// others returns the device's programs of the fast path that don't have a name.
+func (d device) others(name string) (ids []ebpf.ProgramID) {
+	for _, f := range d.filters {
+		if b, ok := f.(*netlink.BpfFilter); ok && strings.HasPrefix(b.Name, reserved.FastPath+"-") && b.Name != name {
+			ids = append(ids, ebpf.ProgramID(b.Id))
+		}
+	}
+	return ids
 }
 
 // clear removes the filters at a side.

@@ -53,9 +53,9 @@ func (c *cluster) obeys(netns string, call dialer) {
 
 // isOutward reports whether a connection is a visit on the first node.
 func (c *cluster) isOutward(client net.Conn) bool {
-	port, all := portOf(client), c.nodes[0].visits.all
-	for i := range all {
-		if v := &all[i]; v.flow.dport == [2]byte{byte(port >> 8), byte(port)} && v.state.Load()&(visitInUse|visitOutward|visitDone) == visitInUse|visitOutward {
+	port := portOf(client)
+	for v := range c.nodes[0].visits.table.open {
+		if v.flow.dport == [2]byte{byte(port >> 8), byte(port)} && v.state.Load()&(visitInUse|visitOutward|visitDone) == visitInUse|visitOutward {
 			return true
 		}
 	}

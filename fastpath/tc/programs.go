@@ -28,7 +28,6 @@ const (
 	progCross   = "shoal_cross"
 	progLearn   = "shoal_learn"
 	progReceive = "shoal_receive"
-	progRescue  = "shoal_rescue"
 )
 
 // constants are those of the programs of one network, or of the underlay. bpf/ describes them.
@@ -38,7 +37,7 @@ type constants struct {
 	openMS, halfClosedMS, calm  uint32
 	cookie                      uint64
 	port                        uint16
-	maySend, visits             bool
+	maySend, visits, rules      bool
 	lacks                       Lacks
 	owner                       uint64        // Dataplane.id, if the programs need that Dataplane's maps
 	shared                      [2]ebpf.MapID // of the maps of Sockets; zero: the node has none
@@ -179,6 +178,7 @@ func (ps *programs) load(name string) error {
 		"node_mark": spec.NodeMarkBase, "node_table": uint32(reserved.TableReplies),
 		"bypass_mark": reserved.MarkBypass, "by_kernel": reserved.IndexBypass, "in_sockets": ps.shared[0] != 0, "has_nat": hasNAT(types),
 		"has_visits": ps.visits, "takes_large": !ps.lacks.Large, "young_left": ps.youngLeft,
+		"has_rules": ps.rules, "secret": ps.owner, "on_trial": reserved.IndexRules,
 	} {
 		if err := object.Variables[key].Set(v); err != nil {
 			return fmt.Errorf("constant %s: %w", key, err)

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -274,7 +273,7 @@ func TestReplicaIsGone(t *testing.T) {
 	for name, meanwhile := range map[string]func(*balanced){
 		"at once": func(*balanced) {},
 		"with rules of services": func(b *balanced) {
-			want := fastpath.State{Networks: []fastpath.Network{{Netns: b.prefix + "net1", Sockets: true}}}
+			want := fastpath.State{Networks: []fastpath.Network{{Netns: b.prefix + "net1", Sockets: true, Fast: true, Policed: true}}}
 			for _, todo := range []bool{true, false} {
 				have, err := b.nodes[0].Observe(b.Context(), want)
 				ops := fastpath.Diff(want, have)
@@ -284,9 +283,6 @@ func TestReplicaIsGone(t *testing.T) {
 				if err != nil || todo != (len(ops) > 0) {
 					b.Fatalf("%v: %v", ops, err)
 				}
-			}
-			if out := b.filters("net1"); strings.Contains(out, "shoal-fast") {
-				b.Errorf("the fast path is left: %s", out)
 			}
 		},
 		"by the next agent": func(b *balanced) {

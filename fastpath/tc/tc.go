@@ -53,6 +53,9 @@ type Dataplane struct {
 	attached  attached
 	visits    visits
 
+	filters     map[string]string   // the names that they should have, by namespace
+	generations [generations]uint32 // as in the map
+
 	shared    shared // of Config.Sockets, which owns them
 	sharedIDs [2]ebpf.MapID
 }
@@ -70,7 +73,7 @@ const sweepPeriod = 20 * time.Second
 // New returns a Dataplane. Whether the kernel can do it is told by [Probe].
 func New(cfg Config) *Dataplane {
 	cfg.Lacks = cfg.Lacks.Here()
-	return &Dataplane{cfg: cfg, calm: calm, id: rand.Uint64(), maps: map[string]*ebpf.Map{}, read: map[string]reading{},
+	return &Dataplane{cfg: cfg, calm: calm, id: rand.Uint64(), maps: map[string]*ebpf.Map{}, read: map[string]reading{}, filters: map[string]string{},
 		visits: visits{networks: map[string]visited{}}}
 }
 
@@ -84,6 +87,8 @@ func (d *Dataplane) Close() error {
 		err = errors.Join(err, m.Close())
 	}
 	clear(d.maps)
+	clear(d.filters)
+	clear(d.generations[:])
 	d.obstacles.Store(nil)
 	d.id = rand.Uint64()
 	return err
@@ -100,7 +105,7 @@ func Probe() error {
 		if err != nil {
 			return err
 		}
-		c.vxlan, c.wayOut, c.shared[0], c.visits = 1, 2, 1, true
+		c.vxlan, c.wayOut, c.shared[0], c.visits, c.rules = 1, 2, 1, true, true
 		d := New(Config{})
 		ps := d.programs(c)
 		defer ps.close()
@@ -153,13 +158,15 @@ func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastp
 		}
 		have := fastpath.Network{Netns: w.Netns, Name: w.Name, Absent: r.place.vxlan == 0}
 		if !have.Absent {
-			d.visits.networks[w.Netns] = visited{r.place.cookie, r.place.openMS / 1000, r.place.halfClosedMS / 1000}
-			have.Fault = d.plan(w, r.place).fault()
+			d.visits.networks[w.Netns] = r.place.visited()
+			p := d.plan(w, r.place)
+			d.filters[w.Netns], have.Fault = p.filter(), p.fault()
 			have.Fast = w.Fast && have.Fault == ""
 		}
 		out.Networks = append(out.Networks, have)
 	}
 	maps.DeleteFunc(d.read, func(ns string, _ reading) bool { return !known[ns] })
+	maps.DeleteFunc(d.filters, func(ns, _ string) bool { return !known[ns] })
 	maps.DeleteFunc(d.visits.networks, func(ns string, _ visited) bool { return !known[ns] })
 	return out, nil
 }
@@ -175,16 +182,15 @@ func (d *Dataplane) share() (err error) {
 // plan says which programs a network's devices should have.
 type plan struct {
 	place
-	fast   bool
-	rescue bool    // without the fast path, tasks' devices have progRescue
-	end    *device // of the egress link in the host's namespace; nil: none
+	fast bool
+	end  *device // of the egress link in the host's namespace; nil: none
 }
 
 func (d *Dataplane) plan(w fastpath.Network, at place) plan {
 	p := plan{place: at, fast: w.Fast && at.vxlan != 0}
-	p.rescue = !p.fast && w.Sockets && d.shared != nil
 	p.calm, p.shared, p.lacks = d.calm, d.sharedIDs, d.cfg.Lacks
-	if p.visits = p.fast && w.Bypass && d.cfg.Bypass; p.visits {
+	p.visits, p.rules = p.fast && w.Bypass && d.cfg.Bypass, p.fast && w.Policed
+	if p.visits || p.rules {
 		p.owner = d.id
 	}
 	if end, ok := d.host.ends[at.outPeer]; ok {
@@ -198,27 +204,18 @@ func (d *Dataplane) plan(w fastpath.Network, at place) plan {
 
 // filter is the name of the plan's filters.
 func (p plan) filter() string {
-	if p.rescue {
-		return p.name(reserved.Rescue)
+	if p.rules && p.hostEnd == 0 {
+		return p.name(reserved.FastPath) + reserved.NoBypass
 	}
 	return p.name(reserved.FastPath)
-}
-
-// entry is the program at the ingress of the network's devices.
-func (p plan) entry() string {
-	if p.rescue {
-		return progRescue
-	}
-	return progFast
 }
 
 // sides returns where a device should have a program.
 func (p plan) sides(d device) []uint32 {
 	switch name, bypass := d.Attrs().Name, p.hostEnd != 0; {
-	case p.rescue && strings.HasPrefix(name, reserved.DevTask):
 	case !p.fast, !bypass && strings.HasPrefix(name, reserved.DevEgress):
 		return nil
-	case bypass && name == reserved.DevVXLAN:
+	case (bypass || p.rules) && name == reserved.DevVXLAN, p.rules && strings.HasPrefix(name, reserved.DevTask):
 		return []uint32{ingress, egress}
 	}
 	return []uint32{ingress}
@@ -280,7 +277,8 @@ func (d *Dataplane) apply(w fastpath.Network) error {
 	name, ps := p.filter(), d.programs(p.constants)
 	defer ps.close()
 	for _, dev := range p.devices {
-		ps.reuse(p.entry(), dev.program(ingress, name))
+		ps.reuse(progFast, dev.program(ingress, name))
+		ps.reuse(progSend, dev.program(egress, name))
 	}
 	outside := func() error {
 		if p.end == nil {
@@ -293,8 +291,8 @@ func (d *Dataplane) apply(w fastpath.Network) error {
 	inside := func() error {
 		// Visits go to conntrack while their programs still run. It would otherwise take a server for the client.
 		var before error
-		if !p.visits && slices.ContainsFunc(p.devices, func(dev device) bool { return dev.runs(reserved.FastPath, name) }) {
-			before = d.visits.pause()
+		if slices.ContainsFunc(p.devices, func(dev device) bool { return dev.others(name) != nil }) {
+			before = errors.Join(d.visits.pause(), d.retire(w.Netns, p.place, name))
 		}
 		err := errors.Join(before, nl.Do(w.Netns, func() error { return d.setInside(p, ps) }))
 		if p.visits {
@@ -321,11 +319,13 @@ func (d *Dataplane) setInside(p plan, ps *programs) error {
 			}
 		}
 	}
-	name, of := p.filter(), map[uint32]string{ingress: p.entry(), egress: progSend}
+	name, of := p.filter(), map[uint32]string{ingress: progFast, egress: progSend}
 	var errs []error
 	if p.hostEnd == 0 && p.vxlan != 0 {
 		// The first device is the VXLAN device, whose egress program finds peers.
-		errs = append(errs, p.devices[0].clear(egress), d.forgetPeers(p.vni))
+		if !p.rules || p.devices[0].program(egress, name) == 0 {
+			errs = append(errs, p.devices[0].clear(egress), d.forgetPeers(p.vni))
+		}
 	}
 	for _, dev := range p.devices {
 		errs = append(errs, dev.set(name, p.sides(dev), func(side uint32) (*ebpf.Program, error) { return ps.get(of[side]) }))

@@ -31,9 +31,10 @@ import (
 // A virtual IP leads to b.
 type world struct {
 	*testing.T
-	prefix string
-	fast   bool
-	small  bool // talk sends no large packets
+	prefix  string
+	fast    bool
+	policed bool
+	small   bool // talk sends no large packets
 }
 
 const (
@@ -58,7 +59,7 @@ func build(t *testing.T, fast bool) world {
 		}
 		t.Skipf("no fast path here: %v", err)
 	}
-	w := world{t, nltest.Prefix(t, "fast"), fast, false}
+	w := world{T: t, prefix: nltest.Prefix(t, "fast"), fast: fast}
 	for _, ns := range []string{"host1", "host2", "net1", "net2", "a", "spy", "b"} {
 		nltest.Add(t, w.prefix+ns)
 	}
@@ -102,7 +103,7 @@ func build(t *testing.T, fast bool) world {
 
 func (w world) want() (s fastpath.State) {
 	for _, n := range []string{"net1", "net2"} {
-		s.Networks = append(s.Networks, fastpath.Network{Netns: w.prefix + n, Name: n, Fast: w.fast})
+		s.Networks = append(s.Networks, fastpath.Network{Netns: w.prefix + n, Name: n, Fast: w.fast, Policed: w.policed})
 	}
 	return s
 }

@@ -1,10 +1,10 @@
 package tc
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -13,11 +13,10 @@ import (
 	vnl "github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/nl"
 )
 
-// visit is struct visit of bpf/visits.h, in memory that the programs change.
+// visit is the beginning of struct visit of bpf/visits.h, in memory that the programs change.
 type visit struct {
 	cookie uint64
 	_      uint64
@@ -25,13 +24,27 @@ type visit struct {
 	state  atomic.Uint32
 }
 
-// flow has addresses and ports as they are in packets.
+// visit6 is a whole visit with visitIPv6.
+type visit6 struct {
+	visit
+	src, dst [16]byte
+}
+
+// flow has ports as they are in packets, and addresses of IPv4 or digests.
 type flow struct {
 	src, dst     [4]byte
 	sport, dport [2]byte
 }
 
-func (f flow) reversed() flow { return flow{f.dst, f.src, f.dport, f.sport} }
+// inward returns the ends of the packets that come from the other node.
+func (v *visit) inward(state uint32) ends {
+	src, dst := netip.AddrFrom4(v.flow.src), netip.AddrFrom4(v.flow.dst)
+	if state&visitIPv6 != 0 {
+		whole := (*visit6)(unsafe.Pointer(v))
+		src, dst = netip.AddrFrom16(whole.src), netip.AddrFrom16(whole.dst)
+	}
+	return ends{src, dst, v.flow.sport, v.flow.dport}
+}
 
 // Bits of a visit's state.
 const (
@@ -41,6 +54,7 @@ const (
 	visitNoticed  = 0x20        // by a sweep; a new visit in the same place doesn't have it
 	visitOutward  = 0x40
 	visitAwaiting = 0x80
+	visitIPv6     = 0x100
 )
 
 // awaited is how many seconds conntrack remembers a connection whose last packet asks for an answer.
@@ -55,8 +69,7 @@ const visitLease = visitPeriod + visitPeriod/4
 // visits hands connections over to conntrack. Dataplane.mu guards it.
 type visits struct {
 	watched  *ebpf.Map // see bpf/visits.h; Dataplane.maps owns it
-	memory   []byte
-	all      []visit            // in memory
+	table    visitTable
 	networks map[string]visited // by namespace
 	timer    *time.Timer        // of the next sweep
 }
@@ -67,17 +80,65 @@ type visited struct {
 	open, halfClosed uint32 // seconds that conntrack remembers such a connection
 }
 
+func (p place) visited() visited { return visited{p.cookie, p.openMS / 1000, p.halfClosedMS / 1000} }
+
+// visitTable is a map of visits in memory. The zero value is empty.
+type visitTable struct {
+	memory []byte
+	size   int // of a visit
+}
+
+func openVisits(m *ebpf.Map) (visitTable, error) {
+	size := int(m.ValueSize())
+	if size%8 != 0 || size < int(unsafe.Sizeof(visit{})) {
+		return visitTable{}, fmt.Errorf("the table of new connections has entries of %d bytes", size)
+	}
+	memory, err := unix.Mmap(m.FD(), 0, int(m.MaxEntries())*size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	if err != nil {
+		return visitTable{}, fmt.Errorf("map the table of new connections: %w", err)
+	}
+	return visitTable{memory, size}, nil
+}
+
+func (t visitTable) close() error {
+	if t.memory == nil {
+		return nil
+	}
+	return unix.Munmap(t.memory)
+}
+
+// open yields the visits that haven't ended.
+func (t visitTable) open(yield func(*visit) bool) {
+	for at := 0; at < len(t.memory); at += t.size {
+		v := (*visit)(unsafe.Pointer(&t.memory[at]))
+		if s := v.state.Load(); s&visitInUse != 0 && s&visitDone != visitDone && !yield(v) {
+			return
+		}
+	}
+}
+
+// handOver hands all open visits of a network over.
+func (t visitTable) handOver(netns string, n visited) error {
+	var due []*visit
+	for v := range t.open {
+		if v.cookie == n.cookie {
+			v.state.Or(visitNoticed)
+			due = append(due, v)
+		}
+	}
+	return n.handOverAll(netns, due)
+}
+
 // watchVisits starts the sweeps, unless they run. Close ends them.
 func (d *Dataplane) watchVisits() error {
 	m := d.maps["visits"]
 	if d.visits.timer != nil || m == nil { // no program was loaded
 		return nil
 	}
-	memory, err := unix.Mmap(m.FD(), 0, int(m.MaxEntries())*int(unsafe.Sizeof(visit{})), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
-	if err != nil {
-		return fmt.Errorf("map the table of new connections: %w", err)
+	var err error
+	if d.visits.table, err = openVisits(m); err != nil {
+		return err
 	}
-	d.visits.memory, d.visits.all = memory, unsafe.Slice((*visit)(unsafe.Pointer(&memory[0])), m.MaxEntries())
 	d.visits.timer = time.AfterFunc(visitPeriod, func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -118,39 +179,22 @@ func (vs *visits) close() error {
 		return nil
 	}
 	vs.timer.Stop()
-	err := errors.Join(vs.pause(), unix.Munmap(vs.memory))
-	vs.watched, vs.memory, vs.all, vs.timer = nil, nil, nil, nil
+	err := errors.Join(vs.pause(), vs.table.close())
+	vs.watched, vs.table, vs.timer = nil, visitTable{}, nil
 	return err
 }
 
 // sweep hands over the open visits that the last sweep has noticed, or all open ones.
 func (vs *visits) sweep(all bool) error {
 	due := map[uint64][]*visit{}
-	for i := range vs.all {
-		v := &vs.all[i]
-		if s := v.state.Load(); s&visitInUse == 0 || s&visitDone == visitDone {
-			continue
-		}
+	for v := range vs.table.open {
 		if v.state.Or(visitNoticed)&visitNoticed != 0 || all {
 			due[v.cookie] = append(due[v.cookie], v)
 		}
 	}
 	var errs []error
 	for netns, n := range vs.networks {
-		if len(due[n.cookie]) == 0 {
-			continue
-		}
-		err := nl.Do(netns, func() error {
-			for _, v := range due[n.cookie] {
-				if err := n.handOver(v); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			errs = append(errs, fmt.Errorf("namespace %s: add a connection to conntrack: %w", netns, err))
-		}
+		errs = append(errs, n.handOverAll(netns, due[n.cookie]))
 		delete(due, n.cookie)
 	}
 	for _, orphans := range due { // their network is gone
@@ -163,11 +207,29 @@ func (vs *visits) sweep(all bool) error {
 	return errors.Join(errs...)
 }
 
+func (n visited) handOverAll(netns string, due []*visit) error {
+	if len(due) == 0 {
+		return nil
+	}
+	err := nl.Do(netns, func() error {
+		for _, v := range due {
+			if err := n.handOver(v); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("namespace %s: add a connection to conntrack: %w", netns, err)
+	}
+	return nil
+}
+
 // handOver gives a visit an entry in conntrack, and then frees its place. It must be called in the
 // network's namespace. If a packet changes the visit meanwhile, the entry is made again. That ends,
 // because only the first attempt minds visitAwaiting, and a visit's state loses no other bit.
 func (n visited) handOver(v *visit) error {
-	for in, silent := v.flow, true; ; silent = false {
+	for silent := true; ; silent = false {
 		s := v.state.Load()
 		if s&visitInUse == 0 || s&visitNoticed == 0 {
 			return nil
@@ -184,9 +246,9 @@ func (n visited) handOver(v *visit) error {
 		if silent && s&visitAwaiting != 0 {
 			seconds = min(seconds, awaited)
 		}
-		f := in
+		f := v.inward(s)
 		if s&visitOutward != 0 {
-			f = in.reversed()
+			f = f.reversed()
 		}
 		if err := track(f, state, seconds); err != nil {
 			return err
@@ -195,50 +257,4 @@ func (n visited) handOver(v *visit) error {
 			return nil
 		}
 	}
-}
-
-// Bits of an entry's status (linux/netfilter/nf_conntrack_common.h).
-const (
-	ipsSeenReply = 1 << 1
-	ipsAssured   = 1 << 2
-	ipsConfirmed = 1 << 3
-)
-
-// track adds an entry for a TCP connection, in place of an earlier one with the same ports.
-// netlink.ConntrackCreate can't set the status, without which a full table drops the entry.
-func track(f flow, state uint8, seconds uint32) error {
-	request := func(kind, flags int, attrs ...*vnl.RtAttr) error {
-		_, err := nft.Request(unix.AF_INET, unix.NFNL_SUBSYS_CTNETLINK, kind, flags|unix.NLM_F_ACK, attrs...)
-		return err
-	}
-	// By its replies, which also finds one that NAT has led to these ports.
-	if err := request(vnl.IPCTNL_MSG_CT_DELETE, 0, f.reversed().tuple(vnl.CTA_TUPLE_REPLY)); err != nil && !errors.Is(err, unix.ENOENT) {
-		return err
-	}
-	status := uint32(ipsSeenReply | ipsConfirmed)
-	if state != vnl.TCP_CONNTRACK_SYN_RECV {
-		status |= ipsAssured
-	}
-	info := vnl.NewRtAttr(unix.NLA_F_NESTED|vnl.CTA_PROTOINFO, nil)
-	info.AddRtAttr(unix.NLA_F_NESTED|vnl.CTA_PROTOINFO_TCP, nil).AddRtAttr(vnl.CTA_PROTOINFO_TCP_STATE, []byte{state})
-	err := request(vnl.IPCTNL_MSG_CT_NEW, unix.NLM_F_CREATE|unix.NLM_F_EXCL,
-		f.tuple(vnl.CTA_TUPLE_ORIG), f.reversed().tuple(vnl.CTA_TUPLE_REPLY), info,
-		vnl.NewRtAttr(vnl.CTA_STATUS, binary.BigEndian.AppendUint32(nil, status)),
-		vnl.NewRtAttr(vnl.CTA_TIMEOUT, binary.BigEndian.AppendUint32(nil, seconds)))
-	if errors.Is(err, unix.EEXIST) {
-		return nil // a packet has just met the rules
-	}
-	return err
-}
-
-func (f flow) tuple(kind int) *vnl.RtAttr {
-	t := vnl.NewRtAttr(unix.NLA_F_NESTED|kind, nil)
-	ip := t.AddRtAttr(unix.NLA_F_NESTED|vnl.CTA_TUPLE_IP, nil)
-	ip.AddRtAttr(vnl.CTA_IP_V4_SRC, f.src[:])
-	ip.AddRtAttr(vnl.CTA_IP_V4_DST, f.dst[:])
-	ports := t.AddRtAttr(unix.NLA_F_NESTED|vnl.CTA_TUPLE_PROTO, nil)
-	ports.AddRtAttr(vnl.CTA_PROTO_NUM, []byte{unix.IPPROTO_TCP})
-	ports.AddRtAttr(vnl.CTA_PROTO_SRC_PORT, f.sport[:])
-	ports.AddRtAttr(vnl.CTA_PROTO_DST_PORT, f.dport[:])
-	return t
 }

@@ -8,10 +8,10 @@ import (
 )
 
 func TestVisitLayout(t *testing.T) {
-	var ours visit
+	var ours visit6
 	var theirs fastVisit
 	if unsafe.Sizeof(ours) != unsafe.Sizeof(theirs) || unsafe.Offsetof(ours.flow) != unsafe.Offsetof(theirs.Flow) ||
-		unsafe.Offsetof(ours.state) != unsafe.Offsetof(theirs.State) {
+		unsafe.Offsetof(ours.state) != unsafe.Offsetof(theirs.State) || unsafe.Offsetof(ours.src) != unsafe.Offsetof(theirs.Src) {
 		t.Error("type visit differs from struct visit of bpf/visits.h")
 	}
 }
@@ -30,14 +30,20 @@ func (w world) call(l *net.TCPListener) (client, server *net.TCPConn, err error)
 func (c *cluster) visit(l *net.TCPListener) (client, server *net.TCPConn) {
 	c.Helper()
 	return c.callUntil(func() (_, _ *net.TCPConn, _ error) { return c.call(l) }, func(client net.Conn) bool {
-		port, all := portOf(client), c.nodes[1].visits.all
-		for i := range all {
-			if v := &all[i]; v.flow.sport == [2]byte{byte(port >> 8), byte(port)} && v.state.Load()&(visitInUse|visitDone) == visitInUse {
-				return true
-			}
-		}
-		return false
+		return c.isVisit(1, client)
 	})
+}
+
+// isVisit reports whether a node has an open visit with a client's port.
+func (c *cluster) isVisit(node int, client net.Conn) bool {
+	p := portOf(client)
+	port := [2]byte{byte(p >> 8), byte(p)}
+	for v := range c.nodes[node].visits.table.open {
+		if node == 1 && v.flow.sport == port || node == 0 && v.flow.dport == port {
+			return true
+		}
+	}
+	return false
 }
 
 // TestVisits: the server's node sees few packets of a client's many connections, and remembers none

@@ -198,14 +198,18 @@ const (
 const (
 	FastPath         = "shoal-fast" // and a digest: name of its filters
 	FastPathPriority = 1
-	// Rescue and a digest is the name of filters in networks without the fast path.
-	Rescue = "shoal-rescue"
+	// NoBypass ends that name where a network's programs at the egress don't lead to the host bypass.
+	NoBypass = "-rules"
 	// SocketMaps and a digest is the name of the maps that the next agent adopts.
 	SocketMaps = "shoal_s"
 	// MarkBypass and a small number marks packets between two programs of the host bypass.
 	MarkBypass uint32 = 0x70000000
 	// IndexBypass is the tc_index of packets that the host bypass learns from.
 	IndexBypass uint16 = 0x5368
+	// MarkAnswer marks a server's packet of a connection that only the programs know.
+	MarkAnswer = MarkBypass | 5
+	// IndexRules and 15 bits of their generation is the tc_index of packets that rules of services are about to judge.
+	IndexRules uint16 = 0x8000
 )
 
 // Numbers of routes and rules (rtnetlink(7)).
@@ -268,11 +272,11 @@ var Values = []Value{
 	{"device", Network, DevTemp + "*", "a device that is being made"},
 	{"filter", Network, FastPath + "-*", "eBPF programs on vx, out and shp*: established connections pass by the hooks (clsact, priority 1)"},
 	{"filter", Host, FastPath + "-*", "eBPF program on sho*: passes VXLAN of the host bypass to the underlay's device"},
-	{"filter", Network, Rescue + "-*", "eBPF program on shp* in networks with rules of services: resets connections of sockets whose replica is gone"},
 	{"cgroup link", Host, "shoal_connect4, shoal_connect6, shoal_peer4, shoal_peer6", "eBPF programs at the root of control groups v2: balance virtual IPs in tasks' sockets, while the agent runs"},
 	{"eBPF map", Host, SocketMaps + "*", "the replicas of these virtual IPs, and the sockets that were balanced"},
 	{"tcx link", Host, "shoal_learn, shoal_receive", "eBPF programs of the host bypass on the underlay's device, while the agent runs"},
 	{"tc_index", Host, fmt.Sprintf("%#x", IndexBypass), "VXLAN packets that the host bypass learns from"},
+	{"tc_index", Network, fmt.Sprintf("%#x", IndexRules), "and a generation of rules: packets from which the fast path learns what these allow"},
 	{"device", Host, DevWireGuard + "*", "WireGuard device for encrypted networks, by generation of keys"},
 	{"device", Host, DevRouted + ", " + DevRoutedEnd,
 		"veth pair with the floating addresses that a routing daemon or a command announces"},
@@ -292,7 +296,7 @@ var Values = []Value{
 	{"mark", Network, MarkCounted, "a bit of connections that IPVS counts for least-conn"},
 	{"address", Network, fmt.Sprint(StandIns, ", ", StandIns6), "stand for clients in the table of IPVS"},
 	{"mark", Network, spec.NodeMarkBase, "and a node's number: connections to published ports that entered by the node; 0: by this one"},
-	{"mark", Network, MarkBypass, "and 1 to 4: packets between two programs of the host bypass"},
+	{"mark", Network, MarkBypass, "and 1 to 4: packets between two programs of the host bypass; 5: answers in a connection that only the programs know"},
 	{"conntrack zone", Network, 1, "to 16382: connections that entered by the node of this number"},
 	{"routing table", Network, TableReplies, "and a node's number: replies to connections that entered by the node"},
 	{"rule priority", Network, RuleReplies, "leads replies to the node's routing table"},

@@ -45,7 +45,7 @@ func (w *walk) socket() {
 	}
 }
 
-// fastProgram describes the fast path's program at one side of a device, or returns "".
+// fastProgram describes the fast path's program at a device's ingress, or the host bypass's at its egress, or returns "".
 func fastProgram(dev int, side uint32) string {
 	l, err := netlink.LinkByIndex(dev)
 	if err != nil {
@@ -57,6 +57,9 @@ func fastProgram(dev int, side uint32) string {
 	}
 	for _, f := range fs {
 		if b, ok := f.(*netlink.BpfFilter); ok && strings.HasPrefix(b.Name, reserved.FastPath+"-") {
+			if side == netlink.HANDLE_MIN_EGRESS && strings.HasSuffix(b.Name, reserved.NoBypass) {
+				return ""
+			}
 			return "eBPF program " + b.Name + " on " + l.Attrs().Name
 		}
 	}

@@ -162,6 +162,7 @@ func ruleset(n policy.Network) nft.Ruleset {
 		}
 	}
 	unlisted := []nft.Rule{
+		r(nft.Of(&expr.Meta{Key: expr.MetaKeyMARK, Register: 1}), nft.Masked(^uint32(0), reserved.MarkAnswer), nft.Accept),
 		r(ctEstablished, nft.CTDirection(0), goTo(chainRefuse)),
 		r(ctEstablished, nft.Accept),
 		goTo(chainRefuse),

@@ -4,6 +4,7 @@
 
 #include "cargo.h"
 #include "datagrams.h"
+#include "rules.h"
 
 const volatile __u32 vxlan;    // index of the network's VXLAN device
 const volatile __u32 way_out;  // of its egress link; 0: none
@@ -21,6 +22,7 @@ const volatile bool takes_large;  // the kernel has ADJ_ROOM_DECAP_L4_UDP
 #define TO_SEND (bypass_mark | 2)    // to be encapsulated; cb[0] has its priority
 #define FOR_WIRE (bypass_mark | 3)   // encapsulated; cb[0] has the underlay's device
 #define FOR_KERNEL (bypass_mark | 4) // left to the VXLAN device
+#define ANSWER (bypass_mark | 5)     // for the rules: reserved.MarkAnswer
 
 #define ADJ_ROOM_DECAP_L3_IPV6 (1 << 8) // BPF_F_ADJ_ROOM_DECAP_L3_IPV6
 #define ADJ_ROOM_DECAP_L4_UDP (1 << 10) // BPF_F_ADJ_ROOM_DECAP_L4_UDP
@@ -245,9 +247,13 @@ __noinline int encapsulate(struct __sk_buff *skb)
 
 // shoal_send is at the egress of a network's VXLAN device. It takes TCP that has passed the network's rules
 // to the bypass, and tags other packets for shoal_learn. A datagram would lose its place in the queue on that way.
+// In a network with rules of services it is at the egress of tasks' devices too, for the seals.
 SEC("tc")
 int shoal_send(struct __sk_buff *skb)
 {
+	seal_tried(skb);
+	if (!host_end || skb->ifindex != vxlan)
+		return TC_ACT_UNSPEC;
 	bool for_kernel = skb->mark == FOR_KERNEL;
 	if (for_kernel)
 		skb->mark = 0;

@@ -86,6 +86,7 @@ const volatile __u32 young_left; // and a UDP flow that is no stream yet
 const volatile __u32 open_ms, half_closed_ms;
 const volatile __u32 hz; // jiffies in a second
 
+#define KIND_MASK 0xf0000000 // of marks: spec.MarkKindMask
 #define CLOSED_MS 10000 // as conntrack's CLOSE
 #define JIFFIES(ms) ((__s32)((ms) / 1000 * hz))
 

@@ -10,6 +10,7 @@
 #include "recent.h"
 #include "rescue.h"
 #include "routes.h"
+#include "rules.h"
 #include "visits.h"
 
 char __license[] SEC("license") = "GPL"; // bpf_skb_ct_lookup asks for it
@@ -19,7 +20,6 @@ char __license[] SEC("license") = "GPL"; // bpf_skb_ct_lookup asks for it
 const volatile __u32 node_mark;
 const volatile __u32 node_table;
 #define NODE_MASK 0xffff
-#define KIND_MASK 0xf0000000
 
 // entered checks the connection of a packet that another node forwards from a published port. That
 // direction is in the node's conntrack zone, so c is what conntrack knows about the replies.
@@ -54,6 +54,12 @@ static __always_inline bool routed(struct __sk_buff *skb, const struct packet *p
 	return true;
 }
 
+// allowed is is_allowed for a packet of a known connection. Rules let all answers pass.
+static __always_inline bool allowed(struct __sk_buff *skb, const struct packet *p, const struct tracked *c)
+{
+	return c->reply || is_allowed(skb, p, &c->to, NULL);
+}
+
 // passes tells whether a packet of a known connection passes by the rules.
 static __always_inline bool passes(struct __sk_buff *skb, const struct packet *p, struct nf_conn *ct, const struct tracked *c, struct way *w)
 {
@@ -69,7 +75,7 @@ static __always_inline bool passes(struct __sk_buff *skb, const struct packet *p
 			if (!back || !back->mtu)
 				return false;
 		}
-		if (!routed(skb, p, c, w) || !follow(ct, c, p))
+		if (!routed(skb, p, c, w) || !allowed(skb, p, c) || !follow(ct, c, p))
 			return false;
 		if (has_visits && !c->assured && !c->mark && same(&c->to, &p->flow))
 			welcome(p);
@@ -77,7 +83,7 @@ static __always_inline bool passes(struct __sk_buff *skb, const struct packet *p
 	}
 	if (p->flags & (FIN | RST))
 		stir_both(&p->flow, &c->to, p->now);
-	if (!routed(skb, p, c, w) || !established(ct, c, p))
+	if (!routed(skb, p, c, w) || !allowed(skb, p, c) || !established(ct, c, p))
 		return false;
 	if (p->flags == ACK)
 		remember(p, w);
@@ -99,11 +105,11 @@ __noinline int find(struct __sk_buff *skb, const struct packet *p, struct way *w
 	if (foreign && (p->from != vxlan || back->dev != way_out || !p->node))
 		return false;
 	stall(p);
-	if (has_visits && !foreign && p->proto == IPPROTO_TCP && p->from != way_out && visiting(skb, p)) {
-		if (p->flags == SYN)
-			busy(p->now);
-		return routed(skb, p, &(struct tracked){.to = p->flow, .answered = true}, w);
-	}
+	enum side visit;
+	if (has_visits && !foreign && p->proto == IPPROTO_TCP && p->from != way_out && (visit = visiting(skb, p, NULL)))
+		return routed(skb, p, &(struct tracked){.to = p->flow, .answered = true}, w) || stays(skb, visit);
+	if (p->flags == SYN)
+		try_rules(skb, p);
 	struct flow key = foreign ? reversed(&p->flow) : p->flow;
 	struct tracked c;
 	struct nf_conn *ct = look_up(skb, &key, p->proto, &c);
@@ -153,7 +159,7 @@ static __always_inline __u32 prepare(struct __sk_buff *skb, struct packet *p)
 // meet the rules.
 static __always_inline int forward(struct __sk_buff *skb, __u32 from)
 {
-	struct packet p = {.now = bpf_jiffies64(), .from = from};
+	struct packet p = {.now = bpf_jiffies64(), .from = from, .generation = generation()};
 	__u32 dev = 0;
 	if (skb->protocol == bpf_htons(ETH_P_IP))
 		dev = prepare(skb, &p);
@@ -190,8 +196,12 @@ int shoal_fast(struct __sk_buff *skb)
 	} else if (from == vxlan && skb->mark == RECEIVED) {
 		skb->mark = 0;
 		return TC_ACT_UNSPEC;
+	} else if (from == vxlan && skb->mark == ANSWER) {
+		return TC_ACT_UNSPEC;
 	}
 
+	if (has_rules)
+		skb->tc_index = 0; // a task may have set it
 	if (!host_end && from != vxlan)
 		set_in_turn(true);
 	bool for_node = skb->pkt_type == PACKET_HOST;

@@ -42,6 +42,7 @@ struct packet {
 	struct flow flow;
 	__u32 from; // device
 	__u32 size; // see split_size
+	__u32 generation; // of the rules, when it came
 	__be32 seq, ack; // of TCP
 	__u16 node; // that sent it, if it came by VXLAN
 	__u8 proto;

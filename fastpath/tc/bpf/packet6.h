@@ -46,6 +46,11 @@ static __always_inline bool same_addr(const struct addr6 *a, const struct addr6 
 	return a->word[3] == b->word[3] && a->word[2] == b->word[2] && a->word[1] == b->word[1] && a->word[0] == b->word[0];
 }
 
+static __always_inline struct flow6 reversed6(const struct flow6 *f)
+{
+	return (struct flow6){f->dst, f->src, f->dport, f->sport};
+}
+
 static __always_inline __u32 digest(const struct addr6 *a)
 {
 	return ((a->word[0] * 31 + a->word[1]) * 31 + a->word[2]) * 31 + bpf_ntohl(a->word[3]);

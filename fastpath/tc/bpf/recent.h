@@ -15,7 +15,7 @@ struct way {
 struct repeat {
 	__u64 cookie, jiffy;
 	struct flow flow;
-	__u32 from;
+	__u32 from, generation;
 	struct way way;
 	__u16 node;
 };
@@ -56,13 +56,14 @@ static __always_inline void remember(const struct packet *p, const struct way *w
 {
 	struct repeat *r = place_of(&recent, RECENT_BITS, &p->flow);
 	if (r)
-		*r = (struct repeat){cookie, p->now, p->flow, p->from, *w, p->node};
+		*r = (struct repeat){cookie, p->now, p->flow, p->from, p->generation, *w, p->node};
 }
 
 static __always_inline bool recall(const struct packet *p, struct way *w)
 {
 	const struct repeat *r = place_of(&recent, RECENT_BITS, &p->flow);
-	if (!r || r->jiffy != p->now || !same(&r->flow, &p->flow) || r->cookie != cookie || r->from != p->from || r->node != p->node)
+	if (!r || r->jiffy != p->now || !same(&r->flow, &p->flow) || r->cookie != cookie || r->from != p->from || r->node != p->node ||
+	    r->generation != p->generation)
 		return false;
 	// A tick more, because conntrack sees a packet after stir does.
 	const __u64 *at = place_of(&stirred, STIRRED_BITS, &p->flow);

@@ -135,11 +135,3 @@ __noinline int rescue(struct __sk_buff *skb)
 	divert(skb, &f, pick(&server) ?: server.vip, f.sport);
 	return TC_ACT_UNSPEC;
 }
-
-// shoal_rescue is at the ingress of tasks' devices in a network without the fast path.
-SEC("tc")
-int shoal_rescue(struct __sk_buff *skb)
-{
-	pulled(skb, sizeof(struct headers));
-	return rescue(skb);
-}

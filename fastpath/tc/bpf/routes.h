@@ -1,9 +1,10 @@
 // Looking routes up. The kernel's answers are kept for a moment.
 #pragma once
 
-#include "packet.h"
+#include "packet6.h"
 
 #define AF_INET 2
+#define AF_INET6 10
 #define FIB_LOOKUP_TBID (1 << 3) // BPF_FIB_LOOKUP_TBID; older kernels than 6.5 find no route with it
 #define ROUTES_BITS 11
 
@@ -63,5 +64,38 @@ static __always_inline const struct hop *route_to(struct __sk_buff *skb, __be32 
 	r->until = now + lasts;
 	r->dst = dst;
 	r->table = table;
+	return &r->hop;
+}
+
+struct route6 {
+	__u64 cookie, until;
+	struct addr6 dst;
+	struct hop hop;
+};
+
+// Addresses that share a place displace each other.
+struct {
+	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+	__uint(max_entries, 1 << ROUTES_BITS);
+	__type(key, __u32);
+	__type(value, struct route6);
+} routes6 SEC(".maps");
+
+// route_to6 is route_to for IPv6, in the main table.
+static __always_inline const struct hop *route_to6(struct __sk_buff *skb, const struct addr6 *dst, __u64 now)
+{
+	struct route6 *r = route_place(&routes6, digest(dst));
+	if (!r)
+		return NULL;
+	if (r->cookie == cookie && same_addr(&r->dst, dst) && now < r->until)
+		return &r->hop;
+	struct bpf_fib_lookup q = {.family = AF_INET6};
+	copy_words(q.ipv6_dst, dst, sizeof(*dst));
+	__u32 lasts = ask_route(skb, &q, 0, &r->hop);
+	if (!lasts)
+		return NULL;
+	r->cookie = cookie;
+	r->until = now + lasts;
+	r->dst = *dst;
 	return &r->hop;
 }

@@ -3,9 +3,11 @@
 #pragma once
 
 #include "awaited.h"
+#include "brief.h"
 #include "bypass.h"
 #include "conntrack.h"
 #include "routes.h"
+#include "rules.h"
 
 const volatile bool has_visits;
 
@@ -21,14 +23,21 @@ const volatile bool has_visits;
 #define SERVER_DONE 0x10
 #define OUTWARD 0x40 // the client is on this node
 #define AWAITING 0x80 // the last packet asks for an answer
+#define OF_IPV6 0x100
+#define LATE 0x200 // the server has sent data after the client's FIN, and may have to repeat it
 #define DONE (CLIENT_DONE | SERVER_DONE)
 
+// An agent also reads the visits of other versions: add members only at the end.
 struct visit {
 	__u64 cookie;
 	__u64 until;      // jiffies: so long a visit that is DONE keeps its place, for the last ACK
 	struct flow flow; // as it comes from the other node
 	__u32 state;      // changes atomically
+	struct addr6 src, dst; // with OF_IPV6; flow has their digests
 };
+
+// Who has sent a packet of a visit.
+enum side { NO_VISIT, CLIENT, SERVER };
 
 // A connection whose place is taken goes to conntrack.
 struct {
@@ -100,24 +109,36 @@ static __always_inline bool is_welcome(const struct packet *p)
 	return w && p->now < w->until && is_for(w, &p->flow);
 }
 
+// is_known tells whether conntrack has a TCP packet's flow, or with back the answers to it. f6 is the flow of IPv6, or NULL.
+static __always_inline bool is_known(struct __sk_buff *skb, const struct packet *p, const struct flow6 *f6, const bool back)
+{
+	struct tracked c;
+	if (!f6) {
+		struct flow f = back ? reversed(&p->flow) : p->flow;
+		return is_tracked(skb, &f, &c);
+	}
+	struct flow6 f = back ? reversed6(f6) : *f6;
+	struct nf_conn *ct = entry_of(skb, &f, sizeof(f), IPPROTO_TCP, &c);
+	if (!ct)
+		return false;
+	bpf_ct_release(ct);
+	return true;
+}
+
 // may_leave tells whether a task's SYN may begin a visit. The server has to be on another node.
 // And conntrack must not use these ports for another connection.
-static __always_inline bool may_leave(struct __sk_buff *skb, const struct packet *p)
+static __always_inline bool may_leave(struct __sk_buff *skb, const struct packet *p, const struct flow6 *f6)
 {
-	const struct hop *r = route_to(skb, p->flow.dst, 0);
-	if (!r || r->dev != vxlan || p->size > r->mtu)
-		return false;
-	struct flow answer = reversed(&p->flow);
-	struct tracked c;
-	return !is_tracked(skb, &answer, &c);
+	const struct hop *r = f6 ? route_to6(skb, &f6->dst, p->now) : route_to(skb, p->flow.dst, 0);
+	return r && r->dev == vxlan && p->size <= r->mtu && !is_known(skb, p, f6, true);
 }
 
 // begin begins a visit with a SYN. known: the place has an earlier connection with the same ports.
-static __always_inline bool begin(struct __sk_buff *skb, const struct packet *p, struct visit *v, const struct flow *f, __u32 state, bool known)
+static __always_inline bool begin(struct __sk_buff *skb, const struct packet *p, const struct flow6 *f6, struct visit *v, const struct flow *f, __u32 state, bool known)
 {
 	bool inward = p->from == vxlan;
 	bool free = !(state & (FILLING | IN_USE)) || ((state & DONE) == DONE && p->now >= v->until);
-	if (!(known || free) || !is_welcome(p) || !is_watched() || !(inward || may_leave(skb, p))) {
+	if (!(known || free) || !is_welcome(p) || !is_watched() || !is_allowed(skb, p, &p->flow, f6) || !(inward || may_leave(skb, p, f6))) {
 		if (known)
 			__sync_val_compare_and_swap(&v->state, state, 0);
 		return false;
@@ -126,40 +147,71 @@ static __always_inline bool begin(struct __sk_buff *skb, const struct packet *p,
 		return false;
 	v->cookie = cookie;
 	v->flow = *f;
-	__sync_lock_test_and_set(&v->state, inward ? IN_USE : IN_USE | OUTWARD);
+	if (f6) {
+		v->src = inward ? f6->src : f6->dst;
+		v->dst = inward ? f6->dst : f6->src;
+	}
+	state = IN_USE | (inward ? 0 : OUTWARD) | (f6 ? OF_IPV6 : 0);
+	__sync_lock_test_and_set(&v->state, state);
+	// If the rules have begun to change, the agent may have looked for visits already.
+	if (generation() != p->generation) {
+		__sync_val_compare_and_swap(&v->state, state, 0);
+		return false;
+	}
+	busy(p->now);
 	return true;
 }
 
-// visiting tells whether a TCP packet belongs to a visit, and notes how far the visit is.
-static __always_inline bool visiting(struct __sk_buff *skb, const struct packet *p)
+// is_between tells whether a visit has the whole addresses of a packet.
+static __always_inline bool is_between(const struct visit *v, __u32 state, const struct flow6 *f6, bool inward)
+{
+	if (!f6)
+		return !(state & OF_IPV6);
+	return state & OF_IPV6 && same_addr(inward ? &v->src : &v->dst, &f6->src) && same_addr(inward ? &v->dst : &v->src, &f6->dst);
+}
+
+// visiting tells whether a TCP packet belongs to a visit, and notes how far the visit is. f6 is the flow of
+// IPv6, or NULL.
+static __always_inline enum side visiting(struct __sk_buff *skb, const struct packet *p, const struct flow6 *f6)
 {
 	bool inward = p->from == vxlan;
 	struct flow f = inward ? p->flow : reversed(&p->flow);
 	struct visit *v = place_of(&visits, VISITS_BITS, &f);
 	if (!v)
-		return false;
+		return NO_VISIT;
 	__u32 state = *(volatile __u32 *)&v->state;
-	bool known = state & IN_USE && v->cookie == cookie && same(&v->flow, &f);
+	bool known = state & IN_USE && v->cookie == cookie && same(&v->flow, &f) && is_between(v, state, f6, inward);
 	if (p->flags == SYN)
-		return begin(skb, p, v, &f, state, known);
+		return begin(skb, p, f6, v, &f, state, known) ? CLIENT : NO_VISIT;
 	if (!known)
-		return false;
-	struct tracked c;
+		return NO_VISIT;
 	// NAT has reused its ports, or IPVS, which conntrack doesn't know of.
-	if (inward && (state & (DONE | OUTWARD)) == (DONE | OUTWARD) && (p->flags & SYN || is_tracked(skb, &f, &c))) {
+	if (inward && (state & (DONE | OUTWARD)) == (DONE | OUTWARD) && (p->flags & SYN || is_known(skb, p, f6, false))) {
 		__sync_val_compare_and_swap(&v->state, state, 0);
-		return false;
+		return NO_VISIT;
 	}
 	bool of_client = inward == !(state & OUTWARD);
 	__u32 news = of_client ? ACKED : 0;
+	if (has_rules && !of_client && p->has_data && state & CLIENT_DONE)
+		news |= LATE;
 	if (p->flags & (FIN | RST)) {
 		news |= p->flags & RST ? DONE : of_client ? CLIENT_DONE : SERVER_DONE;
-		v->until = p->now + hold;
+		v->until = p->now + ((state | news) & LATE && !(p->flags & RST) ? JIFFIES(CLOSED_MS) : hold);
 	}
 	// If the agent has just handed the visit over, conntrack has to see this.
 	if (asks(&p->flow, p))
 		news |= AWAITING;
 	else if (state & AWAITING && !(__sync_fetch_and_and(&v->state, ~AWAITING) & IN_USE))
-		return false;
-	return !(news & ~state) || __sync_fetch_and_or(&v->state, news) & IN_USE;
+		return NO_VISIT;
+	if (news & ~state && !(__sync_fetch_and_or(&v->state, news) & IN_USE))
+		return NO_VISIT;
+	return of_client ? CLIENT : SERVER;
+}
+
+// stays leaves a visit's packet to the rules, and returns false. Conntrack can't tell them that it is an answer.
+static __always_inline bool stays(struct __sk_buff *skb, enum side sender)
+{
+	if (has_rules && sender == SERVER)
+		skb->mark = ANSWER;
+	return false;
 }

@@ -1,0 +1,28 @@
+package dataplane
+
+import (
+	"context"
+
+	"github.com/shoalnet/shoal/fastpath"
+	"github.com/shoalnet/shoal/policy"
+	"github.com/shoalnet/shoal/reconcile"
+)
+
+// followed is a policy.Dataplane whose changes the fast path follows.
+type followed struct {
+	policy.Dataplane
+	by fastpath.RuleFollower
+}
+
+// rulesOf returns the Dataplane of the plane policy.
+func rulesOf(cfg Config) policy.Dataplane {
+	if by, ok := cfg.FastPath.(fastpath.RuleFollower); ok && cfg.Policy != nil {
+		return followed{cfg.Policy, by}
+	}
+	return cfg.Policy
+}
+
+func (f followed) Apply(ctx context.Context, op reconcile.Op) error {
+	o, _ := op.(policy.Op)
+	return f.by.ChangeRules(o.Network.Netns, func() error { return f.Dataplane.Apply(ctx, op) })
+}
