@@ -27,6 +27,7 @@ const (
 	mapAliases   = "egress-aliases"
 
 	chainUnknown = "floating-unknown"
+	chainAbsent  = "floating-absent"
 	chainCopy    = "floating-copy"
 )
 
@@ -164,19 +165,20 @@ func addFloating(rs *nft.Ruleset, o ingress.HostTable) {
 	var answers []nft.Rule
 	for _, protocol := range []string{spec.UDP, spec.SCTP} {
 		ports := egressPorts(o, protocol)
-		answers = append(answers, r(f.daddrIn(setFloating), nft.IIFNot(way), nft.IIFNot("lo"), ctNew,
+		answers = append(answers, r(ctNew, f.daddrIn(setFloating), nft.IIFNot(way), nft.IIFNot("lo"),
 			nft.L4Proto(protoNum(protocol)), within(2, ports), nft.Jump(chainUnknown)))
 	}
 	rs.Chains = append(rs.Chains,
 		nft.At(reserved.Floating, f.arrivalRules()...),
 		nft.At(reserved.Answers, answers...),
 		nft.Chain{Name: chainUnknown, Rules: f.unknownRules()},
+		nft.Chain{Name: chainAbsent, Rules: f.absentRules()},
 		nft.Chain{Name: chainCopy, Rules: f.copyRules()},
 		nft.At(reserved.Witness, f.witnessRules()...),
-		nft.At(reserved.Prompts, r(nft.Of(nft.LoadSrc(o.V6, 1)), nft.In(setFloating), isTCP,
-			nft.Of(nft.LoadTransport(1, tcpSeq, 4), compare(expr.CmpOpEq, 0, 0, 0, 0)), nft.Notrack)),
+		nft.At(reserved.Prompts, r(isTCP, nft.Of(nft.LoadTransport(1, tcpSeq, 4), compare(expr.CmpOpEq, 0, 0, 0, 0)),
+			nft.Of(nft.LoadSrc(o.V6, 1)), nft.In(setFloating), nft.Notrack)),
 		nft.At(reserved.AliasIn, aliasRules(o)...),
-		nft.At(reserved.AliasLeak, r(nft.IIF(way), saddr(egressLinks[f]), nft.Drop)),
+		nft.At(reserved.AliasLeak, r(saddr(egressLinks[f]), nft.IIF(way), nft.Drop)),
 	)
 }
 
@@ -188,16 +190,21 @@ func (f fam) arrivalRules() []nft.Rule {
 		r(dst, nft.NotIn(setFloating), nft.Return),
 		r(nft.IIF("lo"), nft.Return),
 		// A task has connected to a program of this node while the node had the address.
-		r(nft.IIF(way), absent, ctEstablished, untranslated, markLocal),
+		r(untranslated, nft.IIF(way), absent, ctEstablished, markLocal),
 		r(nft.IIF(way), nft.Return),
-		r(absent, nft.IIFNot(ingress.RelayDev), dst, nft.NotIn(setServed), nft.Return),
-		r(absent, markLocal),
+		r(absent, nft.Jump(chainAbsent)),
+		r(ctEstablished, flags(tcpSYN, expr.CmpOpEq, 0), nft.Jump(chainCopy)),
+		r(ctEstablished, nft.Return),
 		// These are never answered here: a segment that is only out of its window must not end a connection.
 		r(ctInvalid, nft.Jump(chainUnknown)),
 		r(ctNew, notSYN, nft.Jump(chainUnknown)),
 		r(ctNew, notSYN, resetTCP),
-		r(ctEstablished, flags(tcpSYN, expr.CmpOpEq, 0), nft.Jump(chainCopy)),
 	}
+}
+
+// absentRules see those of these packets whose address this node doesn't have.
+func (f fam) absentRules() []nft.Rule {
+	return []nft.Rule{r(nft.IIFNot(ingress.RelayDev), nft.Of(nft.LoadDst(bool(f), 1)), nft.NotIn(setServed), nft.Accept), markLocal}
 }
 
 // unknownRules hand a packet to the next node, if there is one. Nodes that disagree could pass it in a circle, and

@@ -234,7 +234,7 @@ func hostRules(o ingress.HostTable) nft.Ruleset {
 			{Name: setKept, Key: addrPortType, Concat: true},
 		},
 		Chains: []nft.Chain{
-			nft.At(reserved.Loopback, r(nft.IIF(way), daddr(loopback), nft.Drop)),
+			nft.At(reserved.Loopback, r(daddr(loopback), nft.IIF(way), nft.Drop)),
 			nft.At(reserved.Publish, append([]nft.Rule{r(daddr(loopback), nft.Return)}, translate...)...),
 			nft.At(reserved.PublishUs, us...),
 			nft.At(reserved.Private, r(nft.OIF(way), f.daddrIn(setPrivate), ctNotDNAT, f.reject())),
@@ -331,17 +331,17 @@ func netnsRules(o ingress.Table) nft.Ruleset {
 	vx, out, f := ingress.VXLANDev, ingress.OutDev, fam(o.V6)
 	nets := o.Prefixes()
 	foreignSrc := notIn(nft.SAddr, nets)
-	var mark []nft.Rule
+	var mark []nft.Rule // all packets meet these, so the cheapest match comes first
 	for _, p := range nets {
-		mark = append(mark, r(nft.IIF(vx), foreignSrc, daddr(p), ctNew, fromMAC(mapNodes),
+		mark = append(mark, r(foreignSrc, daddr(p), ctNew, nft.IIF(vx), fromMAC(mapNodes),
 			nft.Rule{Exprs: []expr.Any{&expr.Ct{Key: expr.CtKeyMARK, Register: 1, SourceRegister: true}}}))
 	}
 	mark = append(mark,
-		r(nft.IIF(out), ctNew, f.portKey(true, false), nft.In(setPublished), ctMarkHere),
-		r(ctOriginal, ctOurs, markHere),
-		r(ctReply, ctOurs, markReply),
+		r(ctNew, nft.IIF(out), f.portKey(true, false), nft.In(setPublished), ctMarkHere),
+		r(ctOurs, ctOriginal, markHere),
+		r(ctOurs, ctReply, markReply),
 	)
-	zone := r(nft.IIF(vx), foreignSrc, fromMAC(mapZones), nft.Rule{Exprs: []expr.Any{
+	zone := r(foreignSrc, nft.IIF(vx), fromMAC(mapZones), nft.Rule{Exprs: []expr.Any{
 		nft.CTOrig{Key: unix.NFT_CT_ZONE, Reg: 1, Set: true}}})
 	verdict := nftables.TypeVerdict
 	own := daddr(netip.PrefixFrom(o.Out, o.Out.BitLen()))

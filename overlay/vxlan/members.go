@@ -92,12 +92,18 @@ func membersRules(o overlay.Members) nft.Ruleset {
 	}
 	rs.Sets = []nft.Set{peers, vnis, agents}
 	port := udpTo(o.Port)
-	tcp, udp := r(nft.IIF(way), toAgent(unix.IPPROTO_TCP, v6), nft.Because(whyAgent, reject)), r(nft.IIF(way), toAgent(unix.IPPROTO_UDP, v6), nft.Because(whyAgent, reject))
-	fromTask := r(port, nft.IIF(way), nft.Because(whyTaskVXLAN, nft.Drop))
+	// Nearly all packets leave these chains after one lookup at most.
+	ofTasks := []nft.Rule{
+		r(nft.IIFNot(way), nft.Accept),
+		r(port, nft.Because(whyTaskVXLAN, nft.Drop)),
+		r(toAgent(unix.IPPROTO_TCP, v6), nft.Because(whyAgent, reject)),
+		r(toAgent(unix.IPPROTO_UDP, v6), nft.Because(whyAgent, reject)),
+	}
+	stranger := r(port, notFrom(setPeers, v6), vniIn(setVNIs), nft.IIFNot(way), nft.Because(whyNoMember, nft.Drop))
 	untracked := r(port, vniIn(setVNIs), nft.Notrack)
 	rs.Chains = []nft.Chain{
-		nft.At(reserved.Member, fromTask, r(port, vniIn(setVNIs), notFrom(setPeers, v6), nft.Because(whyNoMember, nft.Drop)), tcp, udp),
-		nft.At(reserved.Through, fromTask, tcp, udp),
+		nft.At(reserved.Member, append([]nft.Rule{stranger}, ofTasks...)...),
+		nft.At(reserved.Through, ofTasks...),
 		nft.At(reserved.RawIn, untracked),
 		nft.At(reserved.RawOut, untracked),
 	}

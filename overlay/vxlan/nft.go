@@ -153,9 +153,9 @@ func filterRules(o overlay.Filter) nft.Ruleset {
 	}
 	entry = append(entry, r(nft.Because(whyForeign, nft.Drop)))
 	forward := []nft.Rule{
-		r(nft.IIF(task), nft.OIF(task), nft.Accept),
-		r(nft.IIF(task), nft.OIF(vx), nft.Accept),
 		r(nft.IIF(vx), nft.OIF(task), nft.Accept),
+		r(nft.OIF(vx), nft.IIF(task), nft.Accept),
+		r(nft.IIF(task), nft.OIF(task), nft.Accept),
 	}
 	if o.MSS6 > 0 {
 		forward = slices.Insert(forward, 0, r(nft.NFProto(true), nft.L4Proto(unix.IPPROTO_TCP), nft.LimitMSS(uint16(o.MSS6))))
@@ -170,21 +170,27 @@ func filterRules(o overlay.Filter) nft.Ruleset {
 	}
 	forward = append(forward, r(nft.Because(whyForward, nft.Drop))) // as the policy, but counted
 	source := []nft.Rule{
-		r(nft.IIF(task), unguarded(false, setGuard), nft.Because(whySpoofed, nft.Drop)),
-		// The task's kernel says such things by itself, as it does to each link.
-		r(nft.IIF(task), saddr(linkLocal6), nft.Because(whyNeighbour, nft.Drop)),
-		r(nft.IIF(task), saddr(unspecified6), nft.Because(whyNeighbour, nft.Drop)),
-		r(nft.IIF(task), unguarded(true, setGuard6), nft.Because(whySpoofed, nft.Drop)),
-		r(nft.IIF(task), daddr(linkLocal6), nft.Because(whyNeighbour, nft.Drop)),
+		r(nft.IIFNot(task), nft.Accept),
+		r(unguarded(false, setGuard), nft.Because(whySpoofed, nft.Drop)),
 	}
+	if o.Alone == "" {
+		source = append(source, r(nft.NFProto(false), nft.Accept))
+	}
+	source = append(source,
+		// The task's kernel says such things by itself, as it does to each link.
+		r(saddr(linkLocal6), nft.Because(whyNeighbour, nft.Drop)),
+		r(saddr(unspecified6), nft.Because(whyNeighbour, nft.Drop)),
+		r(unguarded(true, setGuard6), nft.Because(whySpoofed, nft.Drop)),
+		r(daddr(linkLocal6), nft.Because(whyNeighbour, nft.Drop)),
+	)
 	if o.Alone != "" {
 		// Each node stops its own tasks, before a VIP can see them. What a
 		// published port's client sent comes from elsewhere, and goes elsewhere.
 		for _, p := range overlay.ParsePrefixes(o.Alone) {
-			source = append(source, r(nft.IIF(task), daddr(p), nft.Accept))
+			source = append(source, r(daddr(p), nft.Accept))
 		}
 		for _, p := range overlay.ParsePrefixes(o.Subnets) {
-			source = append(source, r(nft.IIF(task), daddr(p), nft.Because(whyAlone, nft.Drop)))
+			source = append(source, r(daddr(p), nft.Because(whyAlone, nft.Drop)))
 		}
 	}
 	inside := nft.At(reserved.Inside, forward...)
