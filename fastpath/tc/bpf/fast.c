@@ -106,7 +106,7 @@ __noinline int find(struct __sk_buff *skb, const struct packet *p, struct way *w
 		return false;
 	stall(p);
 	enum side visit;
-	if (has_visits && !foreign && p->proto == IPPROTO_TCP && p->from != way_out && (visit = visiting(skb, p, NULL)))
+	if (has_visits && !foreign && p->proto == IPPROTO_TCP && p->from != way_out && (visit = visiting4(skb, p)))
 		return routed(skb, p, &(struct tracked){.to = p->flow, .answered = true}, w) || stays(skb, visit);
 	if (p->flags == SYN)
 		try_rules(skb, p);

@@ -14,41 +14,69 @@
 #define ADDR6(a) {{(a).ip6[0], (a).ip6[1], (a).ip6[2], (a).ip6[3]}}
 #define LEAVES_AS(t) ((struct flow6){ADDR6((t).dst.u3), ADDR6((t).src.u3), (t).dst.u.all, (t).src.u.all})
 
-// routed6 returns the next hop of a packet, or NULL if that is none for the fast path.
-static __always_inline const struct hop *routed6(struct __sk_buff *skb, const struct packet *p, const struct flow6 *to)
+// way6 is what is done with a packet.
+struct way6 {
+	struct flow6 to;
+	struct hop hop;
+};
+
+// routed6 finds the next hop to w->to, and tells whether it is one for the fast path.
+static __always_inline bool routed6(struct __sk_buff *skb, const struct packet *p, struct way6 *w)
 {
-	const struct hop *r = route_to6(skb, &to->dst, p->now);
-	return r && r->dev != p->from && r->dev != way_out && p->size <= r->mtu ? r : NULL;
+	return route_to6(skb, &w->to.dst, p->now, &w->hop) && w->hop.dev != p->from && w->hop.dev != way_out && p->size <= w->hop.mtu;
 }
 
-// passes6 returns the next hop of a known connection's packet, or NULL if the packet has to meet the rules.
-// returns: the programs can send answers to its sender.
-static __always_inline const struct hop *passes6(struct __sk_buff *skb, const struct packet *p, struct nf_conn *ct, struct tracked *c, struct flow6 *to, bool returns)
+// admitted6 is all of passes6 that needs no entry. It is a function of its own, as are most here, so that the
+// verifier checks it only once. w has the hop back to the sender, and gets the next one.
+__noinline int admitted6(struct __sk_buff *skb, const struct packet *p, const struct tracked *c, struct way6 *w, bool opens)
+{
+	if (!p || !c || !w)
+		return false;
+	if (opens && !(c->mark & KIND_MASK) && !c->reply && !same(&c->to, &p->flow))
+		bar(&c->to, p->now);
+	// The programs need both directions to follow a connection.
+	if (c->mark || (opens && !w->hop.mtu))
+		return false;
+	return routed6(skb, p, w) && is_accepted(p, c) && (c->reply || is_allowed(skb, p, &c->to, &w->to));
+}
+
+// passes6 tells whether a packet of a known connection passes by the rules.
+static __always_inline bool passes6(struct __sk_buff *skb, const struct packet *p, struct nf_conn *ct, struct tracked *c, struct way6 *w)
 {
 	if ((p->flags & (SYN | ACK)) == SYN) {
 		make_way(ct, c);
-		return NULL;
+		return false;
 	}
 	if (c->reply) {
-		*to = LEAVES_AS(ct->tuplehash[0].tuple);
+		w->to = LEAVES_AS(ct->tuplehash[0].tuple);
 		asm volatile("" ::: "memory"); // keeps the two apart: the verifier needs fixed offsets
 	} else {
-		*to = LEAVES_AS(ct->tuplehash[1].tuple);
+		w->to = LEAVES_AS(ct->tuplehash[1].tuple);
 	}
-	c->to = digested(to);
-	bool brief = p->proto == IPPROTO_TCP && after_syn_ack(ct), opens = brief && !c->assured, translated = !same(&c->to, &p->flow);
-	if (opens && !(c->mark & KIND_MASK) && !c->reply && translated)
-		bar(&c->to, p->now);
-	if (c->mark || (opens && !returns))
-		return NULL;
-	const struct hop *r = routed6(skb, p, to);
-	if (!r || !is_accepted(p, c) || !(c->reply || is_allowed(skb, p, &c->to, to)))
-		return NULL;
-	if (!(brief ? follow(ct, c, p) : established(ct, c, p)))
-		return NULL;
-	if (has_visits && opens && !translated)
+	c->to = digested(&w->to);
+	if (p->proto != IPPROTO_TCP || !after_syn_ack(ct))
+		return admitted6(skb, p, c, w, false) && established(ct, c, p);
+	if (!admitted6(skb, p, c, w, !c->assured) || !follow(ct, c, p))
+		return false;
+	if (has_visits && !c->assured && same(&c->to, &p->flow))
 		welcome(p);
-	return r;
+	return true;
+}
+
+// find6 asks conntrack and the routes for a packet's way. w has its flow, and the hop back to its sender.
+__noinline int find6(struct __sk_buff *skb, const struct packet *p, struct way6 *w)
+{
+	if (!p || !w)
+		return false;
+	if (p->flags == SYN)
+		try_rules(skb, p);
+	struct tracked c = {};
+	struct nf_conn *ct = entry_of(skb, &w->to, sizeof(w->to), p->proto, &c);
+	if (!ct)
+		return false;
+	bool ok = passes6(skb, p, ct, &c, w);
+	bpf_ct_release(ct);
+	return ok;
 }
 
 // prepare6 is prepare for IPv6. It is a function of its own, because it needs its own stack.
@@ -57,7 +85,7 @@ __noinline int prepare6(struct __sk_buff *skb, struct packet *p)
 	struct headers6 *h = pulled(skb, UDP_HEADERS6);
 	if (!p || !h || !is_ipv6(h) || h->hops <= 1 || bpf_ntohs(h->length) != skb->len - AT6(tcp) || p->from == way_out)
 		return 0;
-	struct flow6 f, to;
+	struct flow6 f;
 	copy_words(&f, (void *)h + AT6(src), sizeof(f));
 	p->flow = digested(&f);
 	p->proto = h->proto;
@@ -69,30 +97,17 @@ __noinline int prepare6(struct __sk_buff *skb, struct packet *p)
 	} else {
 		return 0;
 	}
-	const struct hop *r = route_to6(skb, &f.src, p->now);
-	if (!r || r->dev != p->from) // another task's address, or a client of a published port
+	struct way6 w = {f};
+	if (!route_to6(skb, &f.src, p->now, &w.hop) || w.hop.dev != p->from) // another task's address, or a client of a published port
 		return 0;
-	bool returns = r->mtu;
 	stall(p);
-	enum side visit;
-	if (has_visits && p->proto == IPPROTO_TCP && (visit = visiting(skb, p, &f))) {
-		to = f;
-		if (!(r = routed6(skb, p, &to)))
-			return stays(skb, visit);
-	} else {
-		if (p->flags == SYN)
-			try_rules(skb, p);
-		struct tracked c;
-		struct nf_conn *ct = entry_of(skb, &f, sizeof(f), p->proto, &c);
-		if (!ct)
-			return 0;
-		r = passes6(skb, p, ct, &c, &to, returns);
-		bpf_ct_release(ct);
-	}
-	if (!r || !(h = first(skb, UDP_HEADERS6)))
+	enum side visit = has_visits && p->proto == IPPROTO_TCP ? visiting6(skb, p, &f) : NO_VISIT;
+	if (visit ? !routed6(skb, p, &w) : !find6(skb, p, &w))
+		return stays(skb, visit);
+	if (!(h = first(skb, UDP_HEADERS6)))
 		return 0;
-	copy_words(h, r->macs, sizeof(r->macs));
-	rewrite6(skb, h, &f, &to);
+	copy_words(h, w.hop.macs, sizeof(w.hop.macs));
+	rewrite6(skb, h, &f, &w.to);
 	skb->priority = 0; // as after a veth
-	return r->dev;
+	return w.hop.dev;
 }

@@ -81,21 +81,24 @@ struct {
 	__type(value, struct route6);
 } routes6 SEC(".maps");
 
-// route_to6 is route_to for IPv6, in the main table.
-static __always_inline const struct hop *route_to6(struct __sk_buff *skb, const struct addr6 *dst, __u64 now)
+// route_to6 finds the route to an address of IPv6 in the main table, and tells whether there is one.
+__noinline int route_to6(struct __sk_buff *skb, const struct addr6 *dst, __u64 now, struct hop *hop)
 {
-	struct route6 *r = route_place(&routes6, digest(dst));
-	if (!r)
-		return NULL;
-	if (r->cookie == cookie && same_addr(&r->dst, dst) && now < r->until)
-		return &r->hop;
+	struct route6 *r = dst ? route_place(&routes6, digest(dst)) : NULL;
+	if (!r || !hop)
+		return false;
+	if (r->cookie == cookie && same_addr(&r->dst, dst) && now < r->until) {
+		*hop = r->hop;
+		return true;
+	}
 	struct bpf_fib_lookup q = {.family = AF_INET6};
 	copy_words(q.ipv6_dst, dst, sizeof(*dst));
 	__u32 lasts = ask_route(skb, &q, 0, &r->hop);
 	if (!lasts)
-		return NULL;
+		return false;
 	r->cookie = cookie;
 	r->until = now + lasts;
 	r->dst = *dst;
-	return &r->hop;
+	*hop = r->hop;
+	return true;
 }

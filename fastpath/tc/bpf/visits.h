@@ -129,7 +129,8 @@ static __always_inline bool is_known(struct __sk_buff *skb, const struct packet 
 // And conntrack must not use these ports for another connection.
 static __always_inline bool may_leave(struct __sk_buff *skb, const struct packet *p, const struct flow6 *f6)
 {
-	const struct hop *r = f6 ? route_to6(skb, &f6->dst, p->now) : route_to(skb, p->flow.dst, 0);
+	struct hop hop = {};
+	const struct hop *r = !f6 ? route_to(skb, p->flow.dst, 0) : route_to6(skb, &f6->dst, p->now, &hop) ? &hop : NULL;
 	return r && r->dev == vxlan && p->size <= r->mtu && !is_known(skb, p, f6, true);
 }
 
@@ -206,6 +207,18 @@ static __always_inline enum side visiting(struct __sk_buff *skb, const struct pa
 	if (news & ~state && !(__sync_fetch_and_or(&v->state, news) & IN_USE))
 		return NO_VISIT;
 	return of_client ? CLIENT : SERVER;
+}
+
+// visiting4 and visiting6 are functions of their own, so that the verifier checks them only once. That of Linux 6.1
+// would take a second otherwise.
+__noinline int visiting4(struct __sk_buff *skb, const struct packet *p)
+{
+	return has_visits && p ? visiting(skb, p, NULL) : NO_VISIT;
+}
+
+__noinline int visiting6(struct __sk_buff *skb, const struct packet *p, const struct flow6 *f)
+{
+	return has_visits && p && f ? visiting(skb, p, f) : NO_VISIT;
 }
 
 // stays leaves a visit's packet to the rules, and returns false. Conntrack can't tell them that it is an answer.
