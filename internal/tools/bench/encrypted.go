@@ -37,7 +37,7 @@ func (b *bench) encrypted() (err error) {
 			return err
 		}
 	}
-	fmt.Println(got.table("between nodes", ways, nil, oneStream, usualDelay))
+	fmt.Println(got.table("between nodes", ways, oneStream, usualDelay))
 	return nil
 }
 

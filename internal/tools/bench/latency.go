@@ -19,7 +19,7 @@ const (
 	latencyBytes    = 64
 )
 
-// latency returns the median and the 99th percentile, in microseconds, of small requests on one connection.
+// latency returns the median, in microseconds, of small requests on one connection.
 func (w way) latency() (figures []float64, err error) {
 	var l net.Listener
 	if err := w.at.do(func() (err error) { l, err = net.Listen("tcp", fmt.Sprintf(":%d", latencyPort)); return err }); err != nil {
@@ -61,7 +61,7 @@ func (w way) latency() (figures []float64, err error) {
 		took[i] = time.Since(start).Seconds() * 1e6
 	}
 	slices.Sort(took)
-	return []float64{took[len(took)/2], took[len(took)*99/100]}, nil
+	return []float64{took[len(took)/2]}, nil
 }
 
 // do calls fn in the namespace.

@@ -4,10 +4,10 @@
 // interleaved, and medians are reported with the spread.
 //
 //	go run ./internal/tools/bench -bin bin -data-path nft
-//	go run ./internal/tools/bench -overlay -rounds 9 -fast-path off
+//	go run ./internal/tools/bench -overlay auto,off -rounds 9
 //	go run ./internal/tools/bench -encrypted
 //	go run ./internal/tools/bench -names
-//	go run ./internal/tools/bench -scale 0,200,2000,10000
+//	go run ./internal/tools/bench -scale 3,200,2000,10000
 //	go run ./internal/tools/bench -endpoints 0,10000
 //	go run ./internal/tools/bench -containers
 //	go run ./internal/tools/bench -volumes
@@ -41,8 +41,6 @@ type bench struct {
 	rounds             int
 	seconds            int
 	fastPath           string
-	compare, more      bool
-	streams            bool
 }
 
 func main() {
@@ -52,14 +50,11 @@ func main() {
 	flag.StringVar(&b.dataPath, "data-path", "nft", "ipvs or nft")
 	flag.IntVar(&b.rounds, "rounds", 3, "rounds of each traffic variant")
 	flag.IntVar(&b.seconds, "seconds", 2, "length of one measurement")
-	onlyOverlay := flag.Bool("overlay", false, "measure traffic between nodes alone, in short samples, beside plain VXLAN, alone and with a bridge, and Docker's overlay")
-	flag.StringVar(&b.fastPath, "fast-path", "auto", "the agents' --fast-path for traffic: auto, network, off, 6.1 or 6.12")
-	flag.BoolVar(&b.compare, "compare", true, "with -overlay: measure plain VXLAN and Docker's overlay, too")
-	flag.BoolVar(&b.more, "more", false, "with -overlay: measure IPv6, a network with rules, latency, CPU time and small datagrams, too")
+	overlay := flag.String("overlay", "", "measure traffic between nodes beside Docker's overlay, with these values of --fast-path: auto,6.12,6.1,off")
+	flag.StringVar(&b.fastPath, "fast-path", "auto", "the agents' --fast-path, without -overlay: auto, network, off, 6.1 or 6.12")
 	onlyEncrypted := flag.Bool("encrypted", false, "measure an encrypted network alone, beside WireGuard")
-	flag.BoolVar(&b.streams, "streams", true, "without -overlay: measure traffic between tasks, too")
 	onlyNames := flag.Bool("names", false, "measure the name server alone, beside CoreDNS if BIN/bench-coredns is there")
-	scale := flag.String("scale", "", "measure one more service, and agents with nothing to do, with so many services there: 0,200,2000,10000")
+	scale := flag.String("scale", "", "measure one more service, and agents with nothing to do, with so many services there: 3,200,2000,10000")
 	endpoints := flag.String("endpoints", "", "measure one more service in one node's data plane, with so many services of 5 replicas on other nodes: 0,10000")
 	page := flag.String("page", "", "write this page from the template and the output of runs in the directory that follows as an argument")
 	onlyContainers := flag.Bool("containers", false, "measure containers alone, beside Docker's if dockerd is installed")
@@ -85,8 +80,8 @@ func main() {
 		if res, err = askNames(*ask, *prefix, *rate, b.seconds); err == nil {
 			err = json.NewEncoder(os.Stdout).Encode(res)
 		}
-	case *onlyOverlay:
-		err = b.overlay()
+	case *overlay != "":
+		err = b.overlay(strings.Split(*overlay, ","))
 	case *onlyInstructions:
 		err = b.instructions()
 	case *onlyEncrypted:
@@ -159,9 +154,7 @@ func (b *bench) run() (err error) {
 	if _, err := b.on("node1", "shoal", "net", "create", "app"); err != nil {
 		return err
 	}
-	whoami := filepath.Join(b.bin, "whoami")
-	server := fmt.Sprintf("iperf3 -s >/dev/null & %s -http :80 -udp '' -tcp '' & exec %s -http :81 -udp '' -tcp ''", whoami, whoami)
-	if _, err := b.on("node1", "shoal", "svc", "create", "-q", "--name", "srv", "--network", "app", "--constraint", "node.name==node2", "--", "sh", "-c", server); err != nil {
+	if _, err := b.on("node1", "shoal", "svc", "create", "-q", "--name", "srv", "--network", "app", "--constraint", "node.name==node2", "--", filepath.Join(b.bin, "whoami")); err != nil {
 		return err
 	}
 	for i, node := range []string{"node1", "node2", "node3"} {
@@ -169,42 +162,10 @@ func (b *bench) run() (err error) {
 			return err
 		}
 	}
-	// The bare underlay: the same servers in node2's own namespace. They end
-	// with the lab, whose Down ends what runs in its namespaces.
-	raw := exec.Command(filepath.Join(b.bin, "shoal"), "lab", "exec", "--name", b.lab, "node2", "--", "sh", "-c", server)
-	if err := raw.Start(); err != nil {
-		return err
-	}
-	defer func() {
-		_ = raw.Process.Kill()
-		_ = raw.Wait()
-	}()
-
-	addr, err := b.address("srv")
-	if err != nil {
-		return err
-	}
-	if b.streams {
-		if err := b.traffic(say, addr); err != nil {
-			return err
-		}
-	}
-	if err := b.ports(say); err != nil {
-		return err
-	}
 	if err := b.dns(say); err != nil {
 		return err
 	}
 	return b.control(say)
-}
-
-// address is where the only replica of a service is.
-func (b *bench) address(svc string) (string, error) {
-	ts, err := b.tasks(svc)
-	if err != nil || len(ts) != 1 {
-		return "", fmt.Errorf("service %s: %d tasks, want 1: %w", svc, len(ts), err)
-	}
-	return ts[0].Attachments[0].Addrs[0], nil
 }
 
 type task struct {
@@ -230,66 +191,6 @@ func (b *bench) tasks(svc string) ([]task, error) {
 	return slices.DeleteFunc(all, func(t task) bool { return t.Status.State != "running" || t.Desired != "running" }), nil
 }
 
-// variant is one way to the server.
-type variant struct {
-	name       string
-	client     func(args ...string) (string, error)
-	host, port string
-}
-
-func (b *bench) traffic(say func(string, ...any), addr string) error {
-	task := func(args ...string) (string, error) { return b.in("c1", args...) }
-	variants := []variant{
-		{"bare underlay", func(args ...string) (string, error) { return b.on("node1", args...) }, "172.30.0.2", "80"},
-		{"overlay, direct", task, addr, "81"}, // a port of its own: TIME_WAIT of one must not slow the other
-		{"overlay, VIP", task, "srv", "80"},
-	}
-	metrics := []struct {
-		name string
-		get  func(variant) (float64, error)
-	}{
-		{"1 TCP stream, Gbit/s", func(v variant) (float64, error) { return b.iperf(v, 1) }},
-		{"8 TCP streams, Gbit/s", func(v variant) (float64, error) { return b.iperf(v, 8) }},
-		{"new connections/s", b.wrk},
-	}
-	got := map[string]map[string][]float64{}
-	for r := range b.rounds {
-		for _, m := range metrics {
-			for _, v := range variants {
-				x, err := m.get(v)
-				if err != nil {
-					return fmt.Errorf("%s, %s: %w", v.name, m.name, err)
-				}
-				say("round %d: %s, %s: %.2f", r+1, v.name, m.name, x)
-				if got[m.name] == nil {
-					got[m.name] = map[string][]float64{}
-				}
-				got[m.name][v.name] = append(got[m.name][v.name], x)
-			}
-		}
-	}
-	fmt.Println("| | bare underlay | overlay direct | VIP | overlay/underlay | VIP/direct | spread |\n|---|---|---|---|---|---|---|")
-	for _, m := range metrics {
-		g := got[m.name]
-		u, d, p := median(g["bare underlay"]), median(g["overlay, direct"]), median(g["overlay, VIP"])
-		worst := 0.0
-		for _, xs := range g {
-			worst = math.Max(worst, spread(xs))
-		}
-		fmt.Printf("| %s | %.4g | %.4g | %.4g | %.2f | %.2f | ±%.0f %% |\n", m.name, u, d, p, d/u, p/d, worst*50)
-	}
-	fmt.Println()
-	return nil
-}
-
-func (b *bench) iperf(v variant, streams int) (float64, error) {
-	out, err := v.client("iperf3", "-J", "-c", v.host, "-t", strconv.Itoa(b.seconds), "-P", strconv.Itoa(streams))
-	if err != nil {
-		return 0, err
-	}
-	return received(out)
-}
-
 // received reads the rate in Gbit/s from iperf3's JSON.
 func received(out string) (float64, error) {
 	var r struct {
@@ -306,75 +207,6 @@ func received(out string) (float64, error) {
 }
 
 var wrkRate = regexp.MustCompile(`Requests/sec:\s+([0-9.]+)`)
-
-func (b *bench) wrk(v variant) (float64, error) {
-	out, err := v.client("wrk", "-t1", "-c16", fmt.Sprintf("-d%ds", b.seconds), "-H", "Connection: close", "http://"+v.host+":"+v.port+"/")
-	if err != nil {
-		return 0, err
-	}
-	m := wrkRate.FindStringSubmatch(out)
-	if m == nil {
-		return 0, fmt.Errorf("no rate in the output of wrk: %s", out)
-	}
-	return strconv.ParseFloat(m[1], 64)
-}
-
-var wrkP99 = regexp.MustCompile(`(?m)^\s+99%\s+([0-9.]+)(us|ms|s)`)
-
-// ports measures published ports from outside of the cluster, in turns. Each way
-// has a server of its own, because what tells connections apart there is the
-// client's port alone: those of one way that the server still remembers
-// (TIME_WAIT) would slow the next.
-func (b *bench) ports(say func(string, ...any)) error {
-	ways := []struct{ name, publish, url string }{
-		{"host mode, at the task's node", "published=8080,target=80,mode=host", "http://172.30.0.2:8080/"},
-		{"ingress, at the task's node", "published=8081,target=80", "http://172.30.0.2:8081/"},
-		{"ingress, at another node", "published=8082,target=80", "http://172.30.0.1:8082/"},
-		{"ingress with nat=true, at another node", "published=8083,target=80,nat=true", "http://172.30.0.1:8083/"},
-	}
-	for i, w := range ways {
-		if _, err := b.on("node1", "shoal", "svc", "create", "-q", "--name", fmt.Sprintf("pub%d", i), "--network", "app", "--constraint", "node.name==node2",
-			"-p", w.publish, "--", filepath.Join(b.bin, "whoami"), "-udp", "", "-tcp", ""); err != nil {
-			return err
-		}
-	}
-	rates, tails := make([][]float64, len(ways)), make([][]float64, len(ways))
-	for r := range b.rounds {
-		for i, w := range ways {
-			x, y, err := b.wrkTail(w.url)
-			if err != nil {
-				return fmt.Errorf("%s: %w", w.name, err)
-			}
-			say("round %d: %s: %.0f/s, p99 %.2f ms", r+1, w.name, x, y)
-			rates[i], tails[i] = append(rates[i], x), append(tails[i], y)
-		}
-	}
-	fmt.Println("| published port, short connections | requests/s | spread | p99, ms | spread | requests to host mode's |\n|---|---|---|---|---|---|")
-	for i, w := range ways {
-		fmt.Printf("| %s | %.0f | ±%.0f %% | %.2f | ±%.0f %% | %.2f |\n", w.name, median(rates[i]), spread(rates[i])*50,
-			median(tails[i]), spread(tails[i])*50, median(rates[i])/median(rates[0]))
-	}
-	fmt.Printf("\nSource kept to nat=true, at another node: requests %.2f, p99 %.2f.\n\n", median(rates[2])/median(rates[3]), median(tails[2])/median(tails[3]))
-	return nil
-}
-
-// wrkTail asks from outside, and returns requests a second and the 99th
-// percentile of latency in ms. Requests that fail are an error: refusals are
-// quicker than answers.
-func (b *bench) wrkTail(url string) (rate, p99 float64, err error) {
-	out, err := exec.Command("ip", "netns", "exec", "shoal-"+b.lab+"-underlay", "wrk", "-t1", "-c16", fmt.Sprintf("-d%ds", b.seconds),
-		"--latency", "-H", "Connection: close", url).CombinedOutput()
-	if err != nil {
-		return 0, 0, fmt.Errorf("wrk %s: %w: %s", url, err, out)
-	}
-	x, y := wrkRate.FindSubmatch(out), wrkP99.FindSubmatch(out)
-	if x == nil || y == nil || wrkFailed.Match(out) {
-		return 0, 0, fmt.Errorf("wrk %s: no figures, or failures: %s", url, out)
-	}
-	rate, _ = strconv.ParseFloat(string(x[1]), 64)
-	p99, _ = strconv.ParseFloat(string(y[1]), 64)
-	return rate, p99 * map[string]float64{"us": 1e-3, "ms": 1, "s": 1e3}[string(y[2])], nil
-}
 
 // wrkFailed finds answers other than 200, and connections that could not be
 // made, in what wrk prints.

@@ -6,24 +6,13 @@ import (
 	"os"
 )
 
-// others makes what the overlay is compared with: VXLAN with a bridge between namespaces on node1
-// and node2, and VXLAN alone between two more machines on the underlay, which have no rules at all.
-// It also makes two machines for Docker, and a router.
+// others makes what the overlay is compared with: VXLAN alone between two more machines on the underlay, which have
+// no rules at all. It also makes two machines for Docker, and a router.
 func (b *bench) others() error {
 	for n := 1; n <= 2; n++ {
-		node, ns, bare, wire := b.ns(fmt.Sprintf("node%d", n)), b.ns(fmt.Sprintf("bridged%d", n)), b.ns(fmt.Sprintf("bare%d", n)), b.ns("underlay")
+		bare, wire := b.ns(fmt.Sprintf("bare%d", n)), b.ns("underlay")
 		dock := b.ns(fmt.Sprintf("docker%d", n))
 		for _, line := range []string{
-			fmt.Sprintf("netns add %s", ns),
-			fmt.Sprintf("-n %s link add benchvx type vxlan id 77 dstport 4789 local 172.30.0.%d remote 172.30.0.%d", node, n, 3-n),
-			fmt.Sprintf("-n %s link add benchbr type bridge", node),
-			fmt.Sprintf("-n %s link add benchport type veth peer name eth0 netns %s", node, ns),
-			fmt.Sprintf("-n %s link set benchvx master benchbr up", node),
-			fmt.Sprintf("-n %s link set benchport master benchbr up", node),
-			fmt.Sprintf("-n %s link set benchbr up", node),
-			fmt.Sprintf("-n %s addr add 10.99.0.%d/24 dev eth0", ns, n),
-			fmt.Sprintf("-n %s link set eth0 mtu 1450 up", ns),
-
 			fmt.Sprintf("netns add %s", bare),
 			fmt.Sprintf("-n %s link add benchbare%d type veth peer name eth0 netns %s", wire, n, bare),
 			fmt.Sprintf("-n %s link set benchbare%d master br0 up", wire, n),
@@ -75,7 +64,7 @@ func (b *bench) router() error {
 }
 
 func (b *bench) removeOthers() (err error) {
-	for _, name := range []string{"bridged1", "bridged2", "bare1", "bare2", "docker1", "docker2", "router"} {
+	for _, name := range []string{"bare1", "bare2", "docker1", "docker2", "router"} {
 		if _, serr := os.Stat("/run/netns/" + string(b.ns(name))); serr == nil {
 			err = errors.Join(err, ip("netns del "+string(b.ns(name))))
 		}

@@ -16,99 +16,115 @@ const (
 	oneStream   = "1 TCP stream, Gbit/s"
 	manyStreams = "8 TCP streams, Gbit/s"
 	newConns    = "new connections/s"
-	cpuPerGbit  = "CPU for a Gbit, ms"
 	usualDelay  = "request, median, µs"
-	longDelay   = "request, p99, µs"
 	smallUDP    = "small datagrams/s"
+)
+
+// Its ways.
+const (
+	wayDirect   = "direct"
+	wayRuled    = "with rules"
+	wayVIP      = "VIP"
+	wayIPv6     = "IPv6"
+	wayDocker   = "Docker"
+	wayUnderlay = "underlay"
+	wayVXLAN    = "VXLAN alone"
+	wayOther    = "at another node"
+	wayRouted   = "host mode behind a router"
+	wayHolder   = "host mode at the holder"
+	wayFloating = "at a floating address"
 )
 
 // floatingAddr is held by the server's node.
 const floatingAddr = "172.30.0.100"
 
-// overlay measures how close traffic between nodes comes to that of the nodes themselves. The
+// overlay compares traffic between nodes with Docker's, in one lab for each value of --fast-path. The
 // ways take turns with samples of a quarter of a second, and each sample is compared with one
 // of the same round.
-func (b *bench) overlay() (err error) {
-	say("lab up (%s)", b.dataPath)
+func (b *bench) overlay(paths []string) error {
+	labs := make([]measured, len(paths))
+	for i, path := range paths {
+		labs[i] = measured{path: path, samples: samples{}}
+		if err := b.overlayLab(&labs[i], i == 0); err != nil {
+			return fmt.Errorf("--fast-path %s: %w", path, err)
+		}
+	}
+	fmt.Printf("%s\n%s\nDocker's version: %s.\n", besideDocker(labs), prices(labs), labs[0].docker)
+	return nil
+}
+
+// measured is what one lab has given.
+type measured struct {
+	path, docker string // --fast-path, and Docker's version
+	samples
+}
+
+// whole reports whether the lab has all ways of Shoal, and not only wayDirect.
+func (m measured) whole() bool { return m.path == "auto" || m.path == "6.1" }
+
+// overlayLab measures one lab. bounds adds what the kernel can do without tasks.
+func (b *bench) overlayLab(m *measured, bounds bool) (err error) {
+	say("lab up (%s, --fast-path %s)", b.dataPath, m.path)
+	var s swarm
 	defer func() {
+		err = errors.Join(err, s.stop(), b.removeOthers())
 		_, derr := b.shoal("lab", "down", "--name", b.lab)
 		err = errors.Join(err, derr)
 	}()
-	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "2", "--no-containers", "--data-path", b.dataPath, "--agent-arg=--fast-path="+b.fastPath); err != nil {
+	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "2", "--no-containers", "--data-path", b.dataPath, "--agent-arg=--fast-path="+m.path); err != nil {
 		return err
 	}
-	between, published, err := b.overlayWays()
+	between, short, err := b.overlayWays(m.whole())
+	if err == nil {
+		err = b.others()
+	}
+	if err == nil {
+		say("a swarm of two")
+		err = s.start(b)
+	}
 	if err != nil {
 		return err
 	}
-	if b.compare {
-		var s swarm
-		defer func() { err = errors.Join(err, s.stop(), b.removeOthers()) }()
-		if err := b.others(); err != nil {
-			return err
-		}
-		say("a swarm of two")
-		if err := s.start(b); err != nil {
-			return err
-		}
-		between = append(between, way{"VXLAN alone", b.ns("bare1"), b.ns("bare2"), "10.98.0.2", 81}, way{"Docker", s.client, s.server, swarmServer, 81})
-		if b.more {
-			between = append(between, way{"VXLAN and a bridge", b.ns("bridged1"), b.ns("bridged2"), "10.99.0.2", 81})
-		}
-		published = append(published, way{"host mode behind a router", published[0].from, published[0].at, routedNode, 8080})
-		defer func() {
-			if b.more {
-				fmt.Printf("Docker's version: %s.\n\n", s.version)
-			}
-		}()
+	m.docker, between = s.version, append(between, way{wayDocker, s.client, s.server, swarmServer, 81})
+	if bounds {
+		between = append(between, way{wayUnderlay, b.ns("node1"), b.ns("node2"), "172.30.0.2", 81}, way{wayVXLAN, b.ns("bare1"), b.ns("bare2"), "10.98.0.2", 81})
 	}
-	end, err := b.serveAll(slices.Concat(between, published))
+	all := slices.Concat(between, short)
+	end, err := b.serveAll(all)
 	defer end()
 	if err != nil {
 		return err
 	}
-
-	probes := []probe{
-		{[]string{oneStream, cpuPerGbit}, func(w way) ([]float64, error) { return w.bulk(1, 400) }},
-		{[]string{manyStreams}, func(w way) ([]float64, error) { return w.bulk(8, 400) }},
-		{[]string{newConns}, way.connections},
-	}
-	if b.more {
-		probes = append(probes, probe{[]string{usualDelay, longDelay}, way.latency}, probe{[]string{smallUDP}, way.datagrams})
-	}
-	got := samples{}
 	for r := range b.rounds {
-		if err := errors.Join(got.round(r, between, probes...), got.round(r, published, probe{[]string{newConns}, way.connections})); err != nil {
+		err := m.round(r, between,
+			probe{[]string{oneStream}, func(w way) ([]float64, error) { return w.bulk(1, 400) }},
+			probe{[]string{manyStreams}, func(w way) ([]float64, error) { return w.bulk(8, 400) }},
+			probe{[]string{usualDelay}, way.latency}, probe{[]string{smallUDP}, way.datagrams})
+		if err = errors.Join(err, m.round(r, all, probe{[]string{newConns}, way.connections})); err != nil {
 			return err
 		}
 	}
-	title, pairs := "--fast-path "+b.fastPath, [][2]string{{"direct", "VXLAN alone"}, {"direct", "Docker"}}
-	fmt.Println(got.table(title, between, pairs, oneStream, manyStreams, newConns))
-	if b.more {
-		fmt.Println(got.table(title, between, pairs, cpuPerGbit, usualDelay, longDelay, smallUDP))
-	}
-	fmt.Println(got.table("published port", published, [][2]string{{"at another node", "host mode behind a router"}}, newConns))
-	if !b.compare {
+	if !m.whole() {
 		return nil
 	}
-	return b.floating(published[0])
+	return b.floating(m.samples, between[0].at)
 }
 
 // floating compares a port at a floating address with one in host mode. It comes last, because a floating
 // address adds rules to each node.
-func (b *bench) floating(hostMode way) error {
+func (b *bench) floating(got samples, server place) error {
 	for _, line := range []string{"address create public " + floatingAddr, "address move public node2"} {
 		if _, err := b.on("node1", strings.Fields("shoal "+line)...); err != nil {
 			return err
 		}
 	}
-	ways, got := []way{hostMode, {"at a floating address", hostMode.from, hostMode.at, floatingAddr, 8082}}, samples{}
+	outside := b.ns("underlay")
+	ways := []way{{wayHolder, outside, server, "172.30.0.2", 8080}, {wayFloating, outside, server, floatingAddr, 8082}}
 	for r := range b.rounds {
 		if err := got.round(r, ways, probe{[]string{newConns}, way.connections}); err != nil {
 			return err
 		}
 	}
-	fmt.Println(got.table("published port of the holder", ways, nil, newConns))
 	return nil
 }
 
@@ -140,29 +156,29 @@ func (b *bench) pair(network, networkFlags, serverFlags string) (ways []way, err
 	return ways, nil
 }
 
-// overlayWays makes Shoal's ways: between tasks, and from outside to published ports.
-func (b *bench) overlayWays() (between, published []way, err error) {
-	app, err := b.pair("direct", "--subnet 10.96.0.0/24 --subnet fd96::/64",
+// overlayWays makes Shoal's ways. Of the short ones, only new connections are measured.
+func (b *bench) overlayWays(whole bool) (between, short []way, err error) {
+	app, err := b.pair(wayDirect, "--subnet 10.96.0.0/24 --subnet fd96::/64",
 		"-p published=8080,target=83,mode=host -p 8081:84 -p 8082:80")
 	if err != nil {
 		return nil, nil, err
+	}
+	if !whole {
+		return app[:1], nil, nil
 	}
 	vips, err := b.on("node1", "shoal", "svc", "ls", "--filter", "name=direct-server", "--format", "{{.VirtualIP}}")
 	if err != nil {
 		return nil, nil, err
 	}
+	ruled, err := b.pair("ruled", "", "--allow-from ruled-client")
+	if err != nil {
+		return nil, nil, err
+	}
 	vip, _, _ := strings.Cut(strings.TrimSpace(vips), ",")
 	client, server, outside := app[0].from, app[0].at, b.ns("underlay")
-	between = []way{{"underlay", b.ns("node1"), b.ns("node2"), "172.30.0.2", 81}, app[0], {"VIP", client, server, vip, 82}}
-	if b.more {
-		ruled, err := b.pair("ruled", "", "--allow-from ruled-client")
-		if err != nil {
-			return nil, nil, err
-		}
-		app[1].name, ruled[0].name = "IPv6", "with rules"
-		between = append(between, app[1], ruled[0])
-	}
-	return between, []way{{"host mode", outside, server, "172.30.0.2", 8080}, {"at another node", outside, server, "172.30.0.1", 8081}}, nil
+	app[1].name, ruled[0].name = wayIPv6, wayRuled
+	return []way{app[0], ruled[0]}, []way{app[1], {wayVIP, client, server, vip, 82},
+		{wayOther, outside, server, "172.30.0.1", 8081}, {wayRouted, outside, server, routedNode, 8080}}, nil
 }
 
 // serveAll starts the servers of ways, and waits until each answers. Call end also if it fails.

@@ -18,20 +18,7 @@ type comparison struct {
 	less         bool // is better
 }
 
-const toDocker = "*direct, to Docker*"
-
-var comparisons = append([]comparison{
-	{"one TCP stream", "Docker's overlay", "overlay", "--fast-path auto", oneStream, toDocker, "", false},
-	{"one TCP stream, as on Linux 6.12", "Docker's overlay", "overlay", "--fast-path 6.12", oneStream, toDocker, "", false},
-	{"one TCP stream, as on Linux 6.1", "Docker's overlay", "overlay", "--fast-path 6.1 ", oneStream, toDocker, "", false},
-	{"one TCP stream, with rules", "Docker's overlay", "overlay", "--fast-path auto", oneStream, "with rules", "Docker", false},
-	{"new connections", "Docker's overlay", "overlay", "--fast-path auto", newConns, toDocker, "", false},
-	{"new connections, as on Linux 6.12", "Docker's overlay", "overlay", "--fast-path 6.12", newConns, toDocker, "", false},
-	{"new connections, as on Linux 6.1", "Docker's overlay", "overlay", "--fast-path 6.1 ", newConns, toDocker, "", false},
-	{"new connections, with rules", "Docker's overlay", "overlay", "--fast-path auto", newConns, "with rules", "Docker", false},
-	{"latency of a small request", "Docker's overlay", "overlay", "--fast-path auto", usualDelay, toDocker, "", true},
-	{"latency, with rules", "Docker's overlay", "overlay", "--fast-path auto", usualDelay, "with rules", "Docker", true},
-	{"small datagrams", "Docker's overlay", "overlay", "--fast-path auto", smallUDP, toDocker, "", false},
+var comparisons = slices.Concat(overlayRows(), []comparison{
 	{"start of a container", "docker run", "containers", "a container", "s", "shoal run -d", "docker run -d", true},
 	{"DNS answers of a core", "CoreDNS, hosts", "names", "question", "answers per second of one core",
 		"the virtual IP, Shoal", "the virtual IP, CoreDNS, hosts", false},
@@ -41,16 +28,26 @@ var comparisons = append([]comparison{
 	{"HTTPS requests of a core", "HAProxy", "routes", "connections", "to Shoal", "", "HTTP/1.1, kept | HAProxy", false},
 	{"HTTP/2 requests of a core", "HAProxy", "routes", "connections", "to Shoal", "", "HTTP/2, kept | HAProxy", false},
 	{"move of a volume", "tar", "volumes", "2 GB", "s", "`shoal volume move`", "`tar", true},
-}, instructionRows()...)
+}, instructionRows())
 
-// instructionRows are the comparisons of default settings with a Swarm.
-func instructionRows() (rows []comparison) {
-	for _, kernel := range []string{"6.1", "6.12"} {
-		for _, way := range []string{byVIP, byOwnPort, byOtherPort} {
-			for _, op := range [][2]string{{"new", opConnection}, {"kept", opKept}, {"UDP", opUDP}} {
-				rows = append(rows, comparison{fmt.Sprintf("%s, %s: instructions on %s", way, op[0], kernel), "Swarm", "swarm",
-					"Linux " + kernel + ",", op[1], way + ": Shoal |", "", false})
+// overlayRows are the comparisons with Docker's overlay.
+func overlayRows() (rows []comparison) {
+	for _, path := range []string{"auto", "6.1"} {
+		for _, setting := range []string{settingOf(path), settingOf(path) + ", with rules"} {
+			for _, head := range []string{headStream, headConnections, headLatency} {
+				rows = append(rows, comparison{setting + ": " + head, "Docker's overlay", "overlay", toDocker, head, setting + " |", "", false})
 			}
+		}
+	}
+	return rows
+}
+
+// instructionRows are the comparisons with a Swarm on the oldest kernel, for new connections, which gain least.
+func instructionRows() (rows []comparison) {
+	for _, way := range []string{byVIP, byOtherPort} {
+		for _, rules := range []string{"", " with rules"} {
+			rows = append(rows, comparison{"Linux 6.1" + rules + ": instructions of a " + way, "Swarm", "swarm",
+				"Linux 6.1,", opConnection, way + ": Shoal" + rules + " |", way + ": Swarm", true})
 		}
 	}
 	return rows
@@ -67,11 +64,11 @@ func verdicts(runs map[string]string) (all []verdict) {
 	for _, c := range comparisons {
 		var times float64
 		if c.theirs == "" {
-			times = c.cell(runs[c.run], c.ours, 1)
-		} else if theirs := c.cell(runs[c.run], c.theirs, 0); theirs > 0 && c.ours == "" {
+			times = c.cell(runs[c.run], c.ours)
+		} else if theirs := c.cell(runs[c.run], c.theirs); theirs > 0 && c.ours == "" {
 			times = 1 / theirs
 		} else if theirs > 0 {
-			times = c.cell(runs[c.run], c.ours, 0) / theirs
+			times = c.cell(runs[c.run], c.ours) / theirs
 		}
 		if times <= 0 {
 			continue
@@ -84,8 +81,8 @@ func verdicts(runs map[string]string) (all []verdict) {
 	return all
 }
 
-// cell returns the first number in a row, some cells after the comparison's column, or 0.
-func (c comparison) cell(run, row string, after int) float64 {
+// cell returns the first number in a row in the comparison's column, or 0.
+func (c comparison) cell(run, row string) float64 {
 	cells := func(line string) []string {
 		all := strings.Split(strings.ReplaceAll(line, `\|`, ""), "|")
 		for i := range all {
@@ -97,10 +94,10 @@ func (c comparison) cell(run, row string, after int) float64 {
 		lines := strings.Split(table, "\n")
 		column := slices.Index(cells(lines[0]), c.column)
 		i := slices.IndexFunc(lines, func(l string) bool { return strings.HasPrefix(l, "| "+row) })
-		if !strings.HasPrefix(lines[0], "| "+c.table) || column < 0 || i < 0 || column+after >= len(cells(lines[i])) {
+		if !strings.HasPrefix(lines[0], "| "+c.table) || column < 0 || i < 0 || column >= len(cells(lines[i])) {
 			continue
 		}
-		number, _, _ := strings.Cut(cells(lines[i])[column+after], " ")
+		number, _, _ := strings.Cut(cells(lines[i])[column], " ")
 		if x, err := strconv.ParseFloat(number, 64); err == nil {
 			return x
 		}

@@ -45,7 +45,7 @@ func extras(services int) []extra {
 }
 
 // scale measures what one more service costs, and what agents cost that have nothing to
-// do, with so many services there.
+// do, with so many services there. With fewer than three, a node also has to make the network.
 func (b *bench) scale(counts []int) (err error) {
 	say("lab up (%s)", b.dataPath)
 	defer func() {
@@ -63,7 +63,6 @@ func (b *bench) scale(counts []int) (err error) {
 		return err
 	}
 	var rows []scaleRow
-	base := 0 // the first row with tasks: without any, the node also has to make the network
 	row := func(name string, flags ...string) error {
 		c, err := b.cost(name, nodes, flags)
 		rows = append(rows, scaleRow{name, c})
@@ -73,9 +72,6 @@ func (b *bench) scale(counts []int) (err error) {
 	for _, n := range counts {
 		if err := b.fill(api, have, n); err != nil {
 			return err
-		}
-		if have == 0 && n > 0 {
-			base = len(rows)
 		}
 		have = max(have, n)
 		if err := row(fmt.Sprintf("%d, %d", n, min(n, scaleTasks))); err != nil {
@@ -87,7 +83,7 @@ func (b *bench) scale(counts []int) (err error) {
 			return err
 		}
 	}
-	printScale(rows, base)
+	printScale(rows)
 	return nil
 }
 
@@ -96,14 +92,14 @@ type scaleRow struct {
 	cost
 }
 
-// printScale prints the table of scale, with ratios to one of its rows.
-func printScale(rows []scaleRow, base int) {
+// printScale prints the table of scale, with ratios to its first row.
+func printScale(rows []scaleRow) {
 	fmt.Print("| services, tasks | one more, to 1/1 running, s | ratio | its CPU of each agent, s | ratio | " +
 		"to its acknowledgement (0 replicas), s | idle agents, % of a core | leader, % | memory of an agent, MB |\n" +
 		"|---|---|---|---|---|---|---|---|---|\n")
 	for _, r := range rows {
 		fmt.Printf("| %s | %.2f | %.2f | %.3f | %.2f | %.2f | %.1f, %.1f | %.1f | %.0f |\n", r.name, r.running,
-			r.running/rows[base].running, r.cpu, r.cpu/rows[base].cpu, r.told, r.idle[1], r.idle[2], r.idle[0], r.memory)
+			r.running/rows[0].running, r.cpu, r.cpu/rows[0].cpu, r.told, r.idle[1], r.idle[2], r.idle[0], r.memory)
 	}
 	fmt.Println()
 }

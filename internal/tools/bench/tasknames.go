@@ -98,6 +98,6 @@ func (b *bench) dnsRates(questions string) error {
 			return err
 		}
 	}
-	fmt.Println(got.table("names, `dnsperf -c 4 -q 50`", ways, nil, ask.columns...))
+	fmt.Println(got.table("names, `dnsperf -c 4 -q 50`", ways, ask.columns...))
 	return nil
 }

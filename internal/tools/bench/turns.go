@@ -38,8 +38,8 @@ func (s samples) round(n int, ways []way, probes ...probe) error {
 	return nil
 }
 
-// table has each way's medians with their ratios to the first way. Each pair of names adds a row of their ratios.
-func (s samples) table(title string, ways []way, pairs [][2]string, columns ...string) string {
+// table has each way's medians with their ratios to the first way.
+func (s samples) table(title string, ways []way, columns ...string) string {
 	var t strings.Builder
 	fmt.Fprintf(&t, "| %s | %s | ratio |\n|---|%s\n", title, strings.Join(columns, " | ratio | "), strings.Repeat("---|---|", len(columns)))
 	for _, w := range ways {
@@ -50,16 +50,6 @@ func (s samples) table(title string, ways []way, pairs [][2]string, columns ...s
 				to = ratio(s[c][w.name], s[c][ways[0].name])
 			}
 			fmt.Fprintf(&t, " %s | %s |", digits(median(s[c][w.name])), to)
-		}
-		t.WriteString("\n")
-	}
-	for _, p := range pairs {
-		if s[columns[0]][p[0]] == nil || s[columns[0]][p[1]] == nil {
-			continue
-		}
-		fmt.Fprintf(&t, "| *%s, to %s* |", p[0], p[1])
-		for _, c := range columns {
-			fmt.Fprintf(&t, " | %s |", ratio(s[c][p[0]], s[c][p[1]]))
 		}
 		t.WriteString("\n")
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
@@ -47,47 +46,24 @@ type way struct {
 	port     int // of HTTP; each way has its own, because connections that one way left (TIME_WAIT) slow the next
 }
 
-// iperf runs iperf3's client. It also returns the CPU time of the whole machine meanwhile, in seconds.
-func (w way) iperf(args ...string) (out string, cpu float64, err error) {
-	before, err := machineCPU()
+// iperf runs iperf3's client, and returns the Gbit/s that arrive.
+func (w way) iperf(args ...string) (float64, error) {
+	out, err := w.from.run(append([]string{"iperf3", "-J", "-c", strings.Trim(w.to, "[]")}, args...)...)
 	if err != nil {
-		return "", 0, err
+		return 0, fmt.Errorf("%w: %s", err, out)
 	}
-	if out, err = w.from.run(append([]string{"iperf3", "-J", "-c", strings.Trim(w.to, "[]")}, args...)...); err != nil {
-		return "", 0, fmt.Errorf("%w: %s", err, out)
-	}
-	after, err := machineCPU()
-	return out, after - before, err
+	return received(out)
 }
 
-// machineCPU is the time that all cores have worked (proc_stat(5)), in seconds.
-func machineCPU() (float64, error) {
-	b, err := os.ReadFile("/proc/stat")
-	if err != nil {
-		return 0, err
-	}
-	var user, nice, system, idle, waiting, irq, softirq float64
-	_, err = fmt.Sscanf(string(b), "cpu %f %f %f %f %f %f %f", &user, &nice, &system, &idle, &waiting, &irq, &softirq)
-	return (user + nice + system + irq + softirq) / 100, err
-}
-
-// bulk sends so many MiB over all streams together. It returns Gbit/s, and the milliseconds of CPU time for a Gbit.
+// bulk sends so many MiB over all streams together, and returns Gbit/s.
 func (w way) bulk(streams, size int) ([]float64, error) {
-	out, cpu, err := w.iperf("-n", fmt.Sprintf("%dM", size), "-P", strconv.Itoa(streams))
-	if err != nil {
-		return nil, err
-	}
-	rate, err := received(out)
-	return []float64{rate, 1000 * cpu / (float64(size<<23) / 1e9)}, err
+	rate, err := w.iperf("-n", fmt.Sprintf("%dM", size), "-P", strconv.Itoa(streams))
+	return []float64{rate}, err
 }
 
 // datagrams returns how many datagrams of 64 bytes arrive in a second.
 func (w way) datagrams() ([]float64, error) {
-	out, _, err := w.iperf("-u", "-b", "0", "-l", "64", "-k", "20000")
-	if err != nil {
-		return nil, err
-	}
-	rate, err := received(out)
+	rate, err := w.iperf("-u", "-b", "0", "-l", "64", "-k", "20000")
 	return []float64{rate * 1e9 / (64 * 8)}, err
 }
 
