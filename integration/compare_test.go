@@ -64,6 +64,7 @@ func compareFastPath(t *testing.T, prefix, path string) {
 			p.compareDatagrams()
 			p.compareStreams()
 			p.compareConntrack()
+			p.compareRules()
 			p.inUse()
 			p.compareHosts()
 		})

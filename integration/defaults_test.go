@@ -292,7 +292,7 @@ func (u usual) counters() {
 	}
 }
 
-// rules: the ways stay open in a network with rules of services, which has no fast path but the sockets.
+// rules: the ways stay open in a network with rules of services.
 func (u usual) rules() {
 	long(u.T)
 	u.ok("node1", "shoal svc update --allow-from-add app --allow-from-add 0.0.0.0/0 --allow-from-add ::/0 web")

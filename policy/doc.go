@@ -17,7 +17,7 @@
 // A packet passes if its sender may connect to its receiver: by AllowTo of the one, and by
 // AllowFrom of the other. Otherwise it passes only as an answer to a connection that was
 // allowed. Connection tracking tells that. So a connection that is no longer allowed ends with
-// the next packet of its client.
+// the next packet of its client. The fast path keeps to that: see fastpath.RuleFollower.
 //
 // Networks on which everything is allowed have no table, and cost nothing: see spec.View.Policed.
 package policy

@@ -8,11 +8,23 @@
 //   - the route to its source leads back to the device that it came from, so no task can use
 //     another's address; or it comes from the node whose published port its connection entered by;
 //   - conntrack knows its connection, has seen both directions, and hasn't seen it close (but see Datagrams);
-//   - the routes lead it to a task, a node or the client of a published port, and it isn't too big.
+//   - the routes lead it to a task, a node or the client of a published port, and it isn't too big;
+//   - the network has no rules of services, or it is an answer, or it has a seal (see Rules).
 //
 // All others meet the rules, which drop and count as ever. The program keeps conntrack's answer
 // about a TCP connection for a jiffy, and routes for a tenth of a second: so long, at most, packets
 // pass after an entry, a route or a neighbour has been removed.
+//
+// # Rules
+//
+// Rules of services decide by a client's address, a server's address and port, and the protocol. The programs
+// don't evaluate them. They tag a client's packet that they leave to the rules, and a program at the egress of the
+// devices makes a seal of these four values if the packet comes out (bpf/rules.h). Packets with a seal
+// pass by the rules, and may begin visits.
+//
+// A seal is valid for one generation of the rules. [Dataplane.ChangeRules] ends the generation, hands the network's
+// visits over to conntrack, has the rules changed, and begins the next. So each client's next packet meets
+// the new rules. If the agent is killed in between, all packets of clients meet them.
 //
 // # Connection tracking
 //
@@ -40,8 +52,8 @@
 //
 // # IPv6
 //
-// Established connections between tasks pass by the rules and use the host bypass, also through virtual IPs
-// (bpf/ipv6.h). Published ports, short connections, visits and sockets are for IPv4 only.
+// Connections between tasks have all of this, also through virtual IPs (bpf/ipv6.h). Published ports and
+// sockets are for IPv4 only.
 //
 // # Short connections
 //
@@ -88,7 +100,8 @@
 // Rules of services need to know which side is the client. So the agent gives a
 // visit an entry in conntrack after one to two seconds, and before their programs go. A visit begins
 // only shortly after the agent has looked for such visits. Visits of a killed agent
-// continue. Conntrack picks them up later, and takes the side that speaks first for the client.
+// continue, and the next agent hands them over (retire.go). Without that, conntrack takes the side that speaks
+// first for the client. An answer that has to meet the rules, because it is too big, has a mark that they accept.
 //
 // NAT can't avoid the ports of visits. So a client that the rules have led to a server's port has no
 // visits there for two minutes.
@@ -103,12 +116,12 @@
 //
 // Such a connection is bound to its replica. So the program on its task's device does what conntrack
 // would do after the replica's entries were deleted (bpf/rescue.h): it resets the connection, or
-// leads a repeated SYN to another replica. A network with rules of services has only this program.
+// leads a repeated SYN to another replica.
 //
 // # Who owns it
 //
 // A filter's name has a digest of the programs and their constants. So the next agent knows whether
-// a program is right, and replaces another in one step. The bypass and visits end with their agent,
+// a program is right, and replaces another in one step. The bypass, visits and seals belong to their agent,
 // and the next agent replaces the programs that used them. The kernel removes a filter with its device. An agent
 // without the fast path removes filters as strays (package overlay/vxlan). The filters keep the
 // maps of Sockets alive, and the next agent finds these by name.
