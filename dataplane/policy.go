@@ -23,6 +23,9 @@ func rulesOf(cfg Config) policy.Dataplane {
 }
 
 func (f followed) Apply(ctx context.Context, op reconcile.Op) error {
-	o, _ := op.(policy.Op)
+	o, ok := op.(policy.Op)
+	if !ok || o.Verb == policy.Delete { // that allows everything
+		return f.Dataplane.Apply(ctx, op)
+	}
 	return f.by.ChangeRules(o.Network.Netns, func() error { return f.Dataplane.Apply(ctx, op) })
 }

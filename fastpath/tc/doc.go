@@ -24,7 +24,8 @@
 //
 // A seal is valid for one generation of the rules. [Dataplane.ChangeRules] ends the generation, hands the network's
 // visits over to conntrack, has the rules changed, and begins the next. So each client's next packet meets
-// the new rules. If the agent is killed in between, all packets of clients meet them.
+// the new rules. If the agent is killed in between, all packets of clients meet them. Programs that don't know these
+// generations are removed first.
 //
 // # Connection tracking
 //

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/cilium/ebpf"
 	"github.com/vishvananda/netlink"
@@ -76,16 +75,6 @@ func (d device) program(side uint32, name string) ebpf.ProgramID {
 // has reports whether the device has a program of the name at these sides, and nothing else.
 func (d device) has(name string, sides []uint32) bool {
 	return len(d.filters) == len(sides) && !slices.ContainsFunc(sides, func(side uint32) bool { return d.program(side, name) == 0 })
-}
-
-// others returns the device's programs of the fast path that don't have a name.
-func (d device) others(name string) (ids []ebpf.ProgramID) {
-	for _, f := range d.filters {
-		if b, ok := f.(*netlink.BpfFilter); ok && strings.HasPrefix(b.Name, reserved.FastPath+"-") && b.Name != name {
-			ids = append(ids, ebpf.ProgramID(b.Id))
-		}
-	}
-	return ids
 }
 
 // clear removes the filters at a side.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cilium/ebpf"
 	"github.com/vishvananda/netlink"
 
 	"github.com/shoalnet/shoal/internal/nl"
@@ -18,6 +19,19 @@ type place struct {
 	devices []device // the egress link first, then tasks' veths, and the VXLAN device last
 	outPeer int      // index of the host's end of the egress link
 	sysctl  string   // one that isn't as in sysctls
+}
+
+// others returns the programs of the fast path whose filters don't have a name.
+func (p place) others(name string) (ids []ebpf.ProgramID) {
+	for _, d := range p.devices {
+		for _, f := range d.filters {
+			if b, ok := f.(*netlink.BpfFilter); ok && strings.HasPrefix(b.Name, reserved.FastPath+"-") && b.Name != name {
+				ids = append(ids, ebpf.ProgramID(b.Id))
+			}
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // reread returns what a network's namespace has. It reads only the devices that the kernel has sent notices of.

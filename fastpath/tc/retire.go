@@ -4,31 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
-	"slices"
 
 	"github.com/cilium/ebpf"
 )
 
-// retire deals with what an earlier agent has left in a namespace: programs of the fast path whose filters don't
-// have the name that is wanted. They no longer pass by rules of services, and conntrack gets their visits.
-func (d *Dataplane) retire(netns string, at place, wanted string) error {
-	programs := map[ebpf.ProgramID]bool{}
-	for _, dev := range at.devices {
-		for _, id := range dev.others(wanted) {
-			programs[id] = true
-		}
-	}
-	if len(programs) == 0 {
-		return nil
-	}
-	ids, err := mapsOf(slices.Collect(maps.Keys(programs)))
-	for _, own := range d.maps {
-		if info, err := own.Info(); err == nil {
-			id, _ := info.ID()
-			delete(ids, id)
-		}
-	}
+// retire hands over the visits that some programs have in a network, also those of an earlier agent. No more
+// begin before the next lease.
+func retire(netns string, n visited, programs []ebpf.ProgramID) error {
+	ids, err := mapsOf(programs)
 	found := map[string][]*ebpf.Map{}
 	for id := range ids {
 		m, merr := ebpf.NewMapFromID(id)
@@ -41,17 +24,14 @@ func (d *Dataplane) retire(netns string, at place, wanted string) error {
 		}
 	}
 	for _, m := range found["watched"] {
-		err = errors.Join(err, m.Put(uint32(0), int64(0)), waitForPrograms())
+		err = errors.Join(err, endLease(m))
 	}
 	for _, m := range found["visits"] {
 		t, terr := openVisits(m)
-		err = errors.Join(err, terr, t.handOver(netns, at.visited()), t.close())
-	}
-	for _, m := range found["generations"] {
-		err = errors.Join(err, m.Put(generationKey(at.cookie), uint32(1)))
+		err = errors.Join(err, terr, t.handOver(netns, n), t.close())
 	}
 	if err != nil {
-		return fmt.Errorf("take over from the programs of an earlier agent: %w", err)
+		return fmt.Errorf("take new connections over from the earlier programs: %w", err)
 	}
 	return nil
 }

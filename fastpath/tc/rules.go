@@ -12,34 +12,41 @@ import (
 // generations is the size of the map of this name in bpf/rules.h.
 const generations = 256
 
-func generationKey(cookie uint64) uint32 { return uint32(cookie % generations) }
-
 var _ fastpath.RuleFollower = (*Dataplane)(nil)
 
 // ChangeRules implements fastpath.RuleFollower. It calls change also if something else fails.
 func (d *Dataplane) ChangeRules(netns string, change func() error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	r, err := d.reread(netns, time.Now())
+	n, err := d.removeUnruly(netns)
 	if errors.Is(err, fs.ErrNotExist) {
 		return change()
 	}
-	ours := d.visits.networks[netns]
-	if err == nil {
-		ours = r.place.visited()
-		err = d.retire(netns, r.place, d.filters[netns])
-	}
 	// No visit begins in an odd generation, so the rules get all that are open.
-	err = errors.Join(err, d.nextGeneration(ours.cookie), d.visits.table.handOver(netns, ours))
+	err = errors.Join(err, d.nextGeneration(n.cookie), d.visits.table.handOver(netns, n))
 	failed := change()
-	if err = errors.Join(err, d.nextGeneration(ours.cookie)); err != nil {
+	if err = errors.Join(err, d.nextGeneration(n.cookie)); err != nil {
 		err = fmt.Errorf("tell the fast path of new rules: %w", err)
 	}
 	return errors.Join(failed, err)
 }
 
+// removeUnruly removes a network's programs if they don't follow this Dataplane's generations: they are an earlier
+// agent's, or from before the network had rules. Loading the right ones takes longer than rules may wait.
+func (d *Dataplane) removeUnruly(netns string) (visited, error) {
+	r, err := d.reread(netns, time.Now())
+	if err != nil {
+		return d.visits.networks[netns], err
+	}
+	if len(r.place.others(d.ruled[netns])) > 0 {
+		err = d.apply(fastpath.Network{Netns: netns})
+		delete(d.read, netns)
+	}
+	return r.place.visited(), err
+}
+
 func (d *Dataplane) nextGeneration(cookie uint64) error {
-	m, key := d.maps["generations"], generationKey(cookie)
+	m, key := d.maps["generations"], uint32(cookie%generations)
 	if m == nil { // no program was loaded
 		return nil
 	}

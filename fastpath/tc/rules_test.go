@@ -139,6 +139,17 @@ func TestRulesOfVisits(t *testing.T) {
 	}
 }
 
+// TestFirstRules: they hold before the programs for rules are there.
+func TestFirstRules(t *testing.T) {
+	c, l := buildVisited(t)
+	old, oldServer := c.connect(addrB)
+	c.passesBy(old, oldServer, "net2")
+	client, server := c.visitAt(1, addrB, l)
+	c.allow(1, false)
+	c.refused(old, oldServer)
+	c.refused(client, server)
+}
+
 // TestAnswerOfVisitMeetsRules: an answer that is too big for its route is no connection to the client.
 func TestAnswerOfVisitMeetsRules(t *testing.T) {
 	c := buildRuled(t, Lacks{})

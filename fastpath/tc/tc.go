@@ -53,7 +53,7 @@ type Dataplane struct {
 	attached  attached
 	visits    visits
 
-	filters     map[string]string   // the names that they should have, by namespace
+	ruled       map[string]string   // the names of the filters of networks with rules, by namespace
 	generations [generations]uint32 // as in the map
 
 	shared    shared // of Config.Sockets, which owns them
@@ -73,7 +73,7 @@ const sweepPeriod = 20 * time.Second
 // New returns a Dataplane. Whether the kernel can do it is told by [Probe].
 func New(cfg Config) *Dataplane {
 	cfg.Lacks = cfg.Lacks.Here()
-	return &Dataplane{cfg: cfg, calm: calm, id: rand.Uint64(), maps: map[string]*ebpf.Map{}, read: map[string]reading{}, filters: map[string]string{},
+	return &Dataplane{cfg: cfg, calm: calm, id: rand.Uint64(), maps: map[string]*ebpf.Map{}, read: map[string]reading{}, ruled: map[string]string{},
 		visits: visits{networks: map[string]visited{}}}
 }
 
@@ -87,7 +87,7 @@ func (d *Dataplane) Close() error {
 		err = errors.Join(err, m.Close())
 	}
 	clear(d.maps)
-	clear(d.filters)
+	clear(d.ruled)
 	clear(d.generations[:])
 	d.obstacles.Store(nil)
 	d.id = rand.Uint64()
@@ -160,13 +160,16 @@ func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastp
 		if !have.Absent {
 			d.visits.networks[w.Netns] = r.place.visited()
 			p := d.plan(w, r.place)
-			d.filters[w.Netns], have.Fault = p.filter(), p.fault()
+			if delete(d.ruled, w.Netns); p.rules {
+				d.ruled[w.Netns] = p.filter()
+			}
+			have.Fault = p.fault()
 			have.Fast = w.Fast && have.Fault == ""
 		}
 		out.Networks = append(out.Networks, have)
 	}
 	maps.DeleteFunc(d.read, func(ns string, _ reading) bool { return !known[ns] })
-	maps.DeleteFunc(d.filters, func(ns, _ string) bool { return !known[ns] })
+	maps.DeleteFunc(d.ruled, func(ns, _ string) bool { return !known[ns] })
 	maps.DeleteFunc(d.visits.networks, func(ns string, _ visited) bool { return !known[ns] })
 	return out, nil
 }
@@ -290,10 +293,7 @@ func (d *Dataplane) apply(w fastpath.Network) error {
 	}
 	inside := func() error {
 		// Visits go to conntrack while their programs still run. It would otherwise take a server for the client.
-		var before error
-		if slices.ContainsFunc(p.devices, func(dev device) bool { return dev.others(name) != nil }) {
-			before = errors.Join(d.visits.pause(), d.retire(w.Netns, p.place, name))
-		}
+		before := retire(w.Netns, p.visited(), r.place.others(name))
 		err := errors.Join(before, nl.Do(w.Netns, func() error { return d.setInside(p, ps) }))
 		if p.visits {
 			err = errors.Join(err, d.watchVisits())
@@ -321,11 +321,9 @@ func (d *Dataplane) setInside(p plan, ps *programs) error {
 	}
 	name, of := p.filter(), map[uint32]string{ingress: progFast, egress: progSend}
 	var errs []error
-	if p.hostEnd == 0 && p.vxlan != 0 {
-		// The first device is the VXLAN device, whose egress program finds peers.
-		if !p.rules || p.devices[0].program(egress, name) == 0 {
-			errs = append(errs, p.devices[0].clear(egress), d.forgetPeers(p.vni))
-		}
+	// Without the bypass, the first device is the VXLAN device, whose earlier egress program may find peers.
+	if p.hostEnd == 0 && p.vxlan != 0 && (!p.rules || p.devices[0].program(egress, name) == 0) {
+		errs = append(errs, p.devices[0].clear(egress), d.forgetPeers(p.vni))
 	}
 	for _, dev := range p.devices {
 		errs = append(errs, dev.set(name, p.sides(dev), func(side uint32) (*ebpf.Program, error) { return ps.get(of[side]) }))

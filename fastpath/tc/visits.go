@@ -129,11 +129,13 @@ func (t visitTable) handOver(netns string, n visited) error {
 	return n.handOverAll(netns, due)
 }
 
-// watchVisits starts the sweeps, unless they run. Close ends them.
+// watchVisits lets visits begin, and starts the sweeps unless they run. Close ends them.
 func (d *Dataplane) watchVisits() error {
 	m := d.maps["visits"]
-	if d.visits.timer != nil || m == nil { // no program was loaded
+	if m == nil { // no program was loaded
 		return nil
+	} else if d.visits.timer != nil {
+		return d.visits.lease()
 	}
 	var err error
 	if d.visits.table, err = openVisits(m); err != nil {
@@ -165,12 +167,13 @@ func (vs *visits) lease() error {
 	return nil
 }
 
-// pause hands all visits over. None begins before the next sweep.
-func (vs *visits) pause() error {
-	if vs.timer == nil {
-		return nil
+// endLease returns when no visit can begin.
+func endLease(watched *ebpf.Map) error {
+	var until int64
+	if err := watched.Lookup(uint32(0), &until); err != nil || until == 0 {
+		return err
 	}
-	return errors.Join(vs.watched.Put(uint32(0), int64(0)), waitForPrograms(), vs.sweep(true))
+	return errors.Join(watched.Put(uint32(0), int64(0)), waitForPrograms())
 }
 
 // close hands all visits over. No more may begin.
@@ -179,7 +182,7 @@ func (vs *visits) close() error {
 		return nil
 	}
 	vs.timer.Stop()
-	err := errors.Join(vs.pause(), vs.table.close())
+	err := errors.Join(endLease(vs.watched), vs.sweep(true), vs.table.close())
 	vs.watched, vs.table, vs.timer = nil, visitTable{}, nil
 	return err
 }
