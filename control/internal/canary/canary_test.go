@@ -146,7 +146,7 @@ func TestWrongVerdicts(t *testing.T) {
 func TestJudgeAnyCounts(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := Case{Auto: time.Minute}
-		c.Watched, c.Old, c.New = c.Auto, rapid.Make[counts]().Draw(t, "old"), rapid.Make[counts]().Draw(t, "new")
+		c.Watched, c.Old, c.New = longest*c.Auto, rapid.Make[counts]().Draw(t, "old"), rapid.Make[counts]().Draw(t, "new")
 		c.New.Failures = 0
 		if verdict, reason := Judge(c); verdict == "" || reason == "" {
 			t.Fatalf("%q because %q", verdict, reason)
