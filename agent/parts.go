@@ -138,7 +138,7 @@ func (m *member) buildNetwork(id identity.Identity) {
 	})
 	m.address = &address.Watcher{
 		Machine: address.Machine{Flag: m.cfg.AdvertiseAddr, Assignment: m.assigned.Get}, Self: m.self,
-		Ends: m.restart, Changed: m.reports.Wake,
+		Ends: m.restart, Changed: m.reports.Wake, Poll: m.cfg.Poll,
 	}
 	m.addresses = holder.New(holder.Config{
 		Machine: m.cfg.Addresses, Node: id.NodeID, Assignment: m.assigned.Get, Notes: m.g, Plane: m.data,

@@ -76,10 +76,24 @@ func (m Machine) list() ([]identity.Home, error) {
 	return out, err
 }
 
-// whole reports whether the machine has all of a node's addresses. That takes one request to the kernel for each, where
-// list takes one for each device.
+// whole reports whether the machine has all of a node's addresses. It runs every second, so it lists the machine's
+// addresses only if a route lookup leaves a doubt.
 func (m Machine) whole(id identity.Identity) bool {
-	return m.Addrs == nil && !slices.ContainsFunc(bound(id), func(a netip.Addr) bool { return !identity.OwnAddr(a) })
+	lacks := func(a netip.Addr) bool { return !isOwnSource(a) && !identity.OwnAddr(a) }
+	return m.Addrs == nil && !slices.ContainsFunc(bound(id), lacks)
+}
+
+// isOwnSource reports whether the kernel would send to an address from that same address, which makes it a local one.
+// It is false for a secondary address. connect(2) of a UDP socket sends nothing.
+func isOwnSource(a netip.Addr) bool {
+	const discardPort = 9
+	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, discardPort)))
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	from, ok := c.LocalAddr().(*net.UDPAddr)
+	return ok && from.AddrPort().Addr().Unmap() == a
 }
 
 // move is the replacement of one address.

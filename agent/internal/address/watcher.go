@@ -1,6 +1,7 @@
 package address
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 )
 
 const (
-	// lookEvery is the time between two looks at the machine's addresses.
+	// lookEvery is the default of Watcher.Poll.
 	lookEvery = time.Second
 	// settleTime is how long a new address must stay. A program that sets up a device may add the old one later.
 	settleTime = 500 * time.Millisecond
@@ -28,6 +29,8 @@ type Watcher struct {
 	Self    *identity.Keeper
 	Ends    chan<- End // must have room for one
 	Changed func()     // is called when the managers should get a report
+	// Poll is the time between two looks at the machine's addresses; 0: a second.
+	Poll time.Duration
 
 	lost atomic.Pointer[LostError]
 }
@@ -58,7 +61,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 	w.look()
 	for seen := false; ; {
-		pause := lookEvery
+		pause := cmp.Or(w.Poll, lookEvery)
 		if seen {
 			pause = settleTime
 		}
