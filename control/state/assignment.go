@@ -86,7 +86,7 @@ func (s *State) assignment(nodeID string, since, nodesSince uint64, had map[stri
 	a.Proxy, a.Addresses = s.routing.proxyOn(n, s.proxy.Proxy), s.addresses
 	for _, id := range slices.Sorted(maps.Keys(n.tasks)) {
 		if t := n.tasks[id]; since == 0 || max(t.Version, t.heard) > since {
-			a.Tasks = append(a.Tasks, t.Task)
+			a.Tasks = append(a.Tasks, t.whole())
 		}
 	}
 	has := maps.Clone(s.everywhere)

@@ -30,7 +30,7 @@ func (s *State) Attachable(node, ref string) (spec.Network, error) {
 // AttachedTask returns an attached container of a node by its task's whole ID.
 func (s *State) AttachedTask(node, id string) (spec.Task, error) {
 	if t := s.tasks[id]; t != nil && t.Node == node && t.Spec.Owner.Foreign() {
-		return t.Task, nil
+		return t.whole(), nil
 	}
 	return spec.Task{}, &NotFoundError{"attached container on this node", id}
 }

@@ -91,7 +91,7 @@ func (s *State) bind(t *task, services []*service) {
 		}
 		id := ""
 		for _, v := range services {
-			if v.On(a.Network) && s.selects(v.Spec, t.Node, t.Spec) {
+			if v.On(a.Network) && s.selects(v.Spec, t.Node, *t.Spec) {
 				id = cmp.Or(id, v.ID)
 				s.yield(t, i, v)
 			}
@@ -145,7 +145,7 @@ func (s *State) Overlaps(serviceID string) []Overlap {
 	var out []Overlap
 	for _, t := range attachedOf(s.standalone) {
 		for _, a := range t.Attachments {
-			if other := s.services[a.Service]; other != nil && other != v && v.On(a.Network) && s.selects(v.Spec, t.Node, t.Spec) {
+			if other := s.services[a.Service]; other != nil && other != v && v.On(a.Network) && s.selects(v.Spec, t.Node, *t.Spec) {
 				out = append(out, Overlap{s.nodeName(t.Node), t.Name, other.Spec.Name})
 				break
 			}

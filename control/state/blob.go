@@ -79,7 +79,7 @@ func (s *State) BlobsFor(node string, ids []string) ([]spec.Blob, error) {
 	may := map[string]bool{}
 	for _, t := range n.tasks {
 		if t.holds() && !t.Status.State.Ended() {
-			for _, r := range blobRefs(t.Spec) {
+			for _, r := range blobRefs(*t.Spec) {
 				may[r.ID] = true
 			}
 		}
@@ -223,7 +223,7 @@ func (s *State) sweepBlobs() {
 			return
 		}
 		if t.holds() || t.Live() || t.Service == "" {
-			keep(&t.Spec)
+			keep(t.Spec)
 		}
 	}
 	for id := range unused {
@@ -268,7 +268,7 @@ func (s *State) removeBlob(c *RemoveBlob) Result {
 		return Result{Err: failf(ErrInUse, "%s %s is in use by %s: remove it with 'shoal svc update --%s-rm %s %s' first", b.Kind, b.Name, list("service", by), b.Kind, b.Name, by[0])}
 	}
 	for _, t := range s.tasks {
-		if t.Live() && uses(t.Spec) {
+		if t.Live() && uses(*t.Spec) {
 			by = append(by, t.Name)
 		}
 	}

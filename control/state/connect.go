@@ -208,7 +208,7 @@ func (s *State) connectNetwork(c *ConnectNetwork) Result {
 	t.setLinks(n.ID, c.Links)
 	s.bindTask(t)
 	s.event("network", "connect", n.ID, n.Name, "task", t.Name)
-	out := t.Task
+	out := t.whole()
 	return Result{Task: &out}
 }
 
@@ -249,7 +249,7 @@ func (s *State) disconnectNetwork(c *DisconnectNetwork) Result {
 		return Result{Err: err}
 	}
 	s.event("network", "disconnect", n.ID, n.Name, "task", t.Name)
-	out := t.Task
+	out := t.whole()
 	return Result{Task: &out}
 }
 

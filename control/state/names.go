@@ -215,7 +215,7 @@ func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
 			if w := s.networks[a.Network]; !ok || !w.Wired() {
 				continue
 			}
-			if s.selects(sp, t.Node, t.Spec) {
+			if s.selects(sp, t.Node, *t.Spec) {
 				continue // it gives way, see yield
 			}
 			n := clash(sp.Name, as, t.Name, a.Aliases)

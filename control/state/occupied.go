@@ -33,7 +33,7 @@ func (s *State) occupied(v *service, slot int, but *task) bool {
 		return false
 	}
 	for _, o := range s.removed { // and so has a renamed one
-		if slices.ContainsFunc(o.tasks, func(t *task) bool { return s.mayRun(t) && writeSame(t.Spec, v.Spec.Task) }) {
+		if slices.ContainsFunc(o.tasks, func(t *task) bool { return s.mayRun(t) && writeSame(*t.Spec, v.Spec.Task) }) {
 			return true
 		}
 	}

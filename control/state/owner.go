@@ -66,15 +66,15 @@ func (s *State) updateAttached(t *task, c Attached) Result {
 	for i := range as {
 		as[i].Aliases = slices.Clone(c.Aliases[as[i].Network])
 	}
-	t.Spec = t.Spec.Clone()
-	t.Spec.Owner.ID, t.Spec.Labels, t.Attachments = c.ID, maps.Clone(c.Labels), as
-	t.Unready, t.Spec.DNS = c.Unready, slices.Clone(c.DNS)
+	next := t.Spec.Clone()
+	next.Owner.ID, next.Labels, next.DNS = c.ID, maps.Clone(c.Labels), slices.Clone(c.DNS)
+	t.Spec, t.Attachments, t.Unready = &next, as, c.Unready
 	if c.Unpublish {
 		t.Ports = nil
 	}
 	s.bind(t, s.selectors())
 	s.touchTask(t)
 	s.taskEvent(t, "update")
-	out := t.Task
+	out := t.whole()
 	return Result{Task: &out}
 }

@@ -45,8 +45,9 @@ func (s *State) EachService() iter.Seq[*spec.Service] {
 // EachSingleTask yields the tasks without a service in no order. They must not be changed or kept.
 func (s *State) EachSingleTask() iter.Seq[*spec.Task] {
 	return func(yield func(*spec.Task) bool) {
+		var whole spec.Task
 		for _, t := range s.standalone {
-			if !yield(&t.Task) {
+			if whole = t.whole(); !yield(&whole) {
 				return
 			}
 		}

@@ -26,7 +26,7 @@ func TestEndOfTheRunBeforeARestartReleasesNothing(t *testing.T) {
 	c.must(Command{StartTask: &StartTask{Ref: "c1", Run: 1, Restart: true, Now: c.now}})
 	report(func(st *spec.TaskStatus) { st.State, st.Released = spec.TaskShutdown, true })
 	if !x.holds() || x.Status.State.Ended() {
-		t.Errorf("%+v", x.Task)
+		t.Errorf("%+v", x.whole())
 	}
 }
 
@@ -35,7 +35,7 @@ func TestLaterRunIsTakenOver(t *testing.T) {
 	_, x, report := single(t)
 	report(func(st *spec.TaskStatus) { st.Run = 3 })
 	if x.Run != 3 || x.Status.Run != 3 {
-		t.Errorf("%+v", x.Task)
+		t.Errorf("%+v", x.whole())
 	}
 }
 

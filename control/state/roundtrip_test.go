@@ -105,7 +105,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	s.addNode(&node{Node: nd, tasks: map[string]*task{}, expelled: true})
 	tk := filled.Value[spec.Task]()
 	tk.Service, tk.Node, tk.Name, tk.Status.Released = "", nd.ID, "one", true
-	s.put(&task{Task: tk, seq: 1, rev: 2, started: 3, ended: 4, was: spec.TaskRunning})
+	s.put(&task{taskRecord: recordOf(tk), seq: 1, rev: 2, started: 3, ended: 4, was: spec.TaskRunning})
 	b, err = s.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -116,7 +116,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	}
 	for what, d := range map[string]string{
 		"cluster": filled.Differ(*s.cluster, *r.cluster), "trust": filled.Differ(*s.trust, *r.trust), "network": filled.Differ(net, r.networks[net.ID].Network),
-		"node": filled.Differ(nd, r.nodes[nd.ID].Node), "task": filled.Differ(tk, r.tasks[tk.ID].Task),
+		"node": filled.Differ(nd, r.nodes[nd.ID].Node), "task": filled.Differ(tk, r.tasks[tk.ID].whole()),
 	} {
 		if d != "" {
 			t.Errorf("%s%s", what, d)

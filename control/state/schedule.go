@@ -185,9 +185,10 @@ func (s *State) createReplica(v *service, op ScheduleOp, now int64) bool {
 	if s.checkID("task", op.Task) != nil || (op.Node != "" && !s.volumes.accepts(v, op.Slot, n)) {
 		return false
 	}
-	t := &task{seq: s.seq + 1, rev: v.rev, Task: spec.Task{ID: op.Task, Name: name,
-		Service: v.ID, Slot: op.Slot, Spec: v.Spec.Task, Desired: spec.DesiredRunning, Version: s.index, Created: now,
-		NotBefore: op.NotBefore, Attempt: op.Attempt, Status: spec.TaskStatus{State: spec.TaskPending, Message: op.Message, Cause: op.Cause, At: now}}}
+	t := &task{seq: s.seq + 1, rev: v.rev, taskRecord: taskRecord{ID: op.Task, Name: name,
+		Service: v.ID, Slot: op.Slot, Spec: new(v.Spec.Task), Desired: spec.DesiredRunning,
+		Version: s.index, Created: now, NotBefore: op.NotBefore, Attempt: op.Attempt,
+		Status: spec.TaskStatus{State: spec.TaskPending, Message: op.Message, Cause: op.Cause, At: now}}}
 	if _, taken := s.taskNames[t.Name]; taken {
 		return false
 	}

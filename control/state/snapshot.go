@@ -120,7 +120,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	if err == nil {
 		tasks := slices.SortedFunc(maps.Values(s.tasks), func(a, b *task) int { return cmp.Compare(a.seq, b.seq) })
 		parts, err = fillList(parts, "tasks", tasks, func(t *task) any {
-			return &taskSnapshot{t.Task, t.seq, t.rev, t.started, t.ended, t.was, t.volumes, t.asked}
+			return &taskSnapshot{t.whole(), t.seq, t.rev, t.started, t.ended, t.was, t.volumes, t.asked}
 		})
 	}
 	if err != nil {
@@ -283,8 +283,8 @@ func restore(b []byte) (*State, error) {
 		s.blobs[b.ID] = &b
 	}
 	for _, ts := range in.Tasks {
-		t := &task{Task: ts.Task, seq: ts.Seq, rev: ts.Rev, started: ts.Started, ended: ts.Ended, was: ts.Was, volumes: ts.Volumes}
-		t.asked = ts.Asked
+		t := &task{taskRecord: recordOf(ts.Task), seq: ts.Seq, rev: ts.Rev, started: ts.Started, ended: ts.Ended,
+			was: ts.Was, volumes: ts.Volumes, asked: ts.Asked}
 		if s.tasks[t.ID] != nil || t.seq > s.seq {
 			return nil, fmt.Errorf("task %s is duplicated, or its number %d is beyond the last one", t.Name, t.seq)
 		}

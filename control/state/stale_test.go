@@ -79,7 +79,7 @@ func TestOvertakenPlanIsSkipped(t *testing.T) {
 			d.rest()
 			d.change(web.ID, func(sp *spec.ServiceSpec) { sp.ForceUpdate++ })
 			op := d.planned(OpStop)
-			d.fail(d.s.tasks[op.By].Task)
+			d.fail(d.s.tasks[op.By].whole())
 			return op
 		},
 		"lost, but the node is back": func(d *disks) ScheduleOp {

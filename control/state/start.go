@@ -34,7 +34,7 @@ func (s *State) startTask(c *StartTask) Result {
 	}
 	live := t.Live()
 	if live && !c.Restart || c.Run <= t.Run {
-		out := t.Task
+		out := t.whole()
 		return Result{Task: &out}
 	}
 	if c.Run != t.Run+1 {
@@ -63,7 +63,8 @@ func (s *State) startTask(c *StartTask) Result {
 			return Result{Err: err}
 		}
 	}
-	t.Run, t.Desired, t.Spec.Attach, t.Stopping = c.Run, spec.DesiredRunning, c.Attach, c.Stopping
+	t.Run, t.Desired, t.Stopping = c.Run, spec.DesiredRunning, c.Stopping
+	t.changeSpec(func(sp *spec.TaskSpec) { sp.Attach = c.Attach })
 	if !live {
 		t.Status = spec.TaskStatus{State: spec.TaskAssigned, At: c.Now, Run: t.Run, Wired: t.Status.Wired}
 		t.started, t.ended, t.was = 0, 0, 0
@@ -74,7 +75,7 @@ func (s *State) startTask(c *StartTask) Result {
 	} else {
 		s.taskEvent(t, "start")
 	}
-	out := t.Task
+	out := t.whole()
 	return Result{Task: &out}
 }
 
@@ -173,7 +174,7 @@ func (s *State) renameTask(c *RenameTask) Result {
 	}
 	s.touchTask(t)
 	s.event("task", "rename", t.ID, t.Name, "was", was, "node", s.nodeName(t.Node))
-	out := t.Task
+	out := t.whole()
 	return Result{Task: &out}
 }
 
@@ -213,9 +214,9 @@ func (s *State) updateTask(c *UpdateTask) Result {
 	if len(c.Docker) > spec.MaxDocker {
 		return Result{Err: failf(ErrInvalid, "task %s: its configuration has more than %d bytes", t.Name, spec.MaxDocker)}
 	}
-	t.Spec, t.Docker = next, cmp.Or(c.Docker, t.Docker)
+	t.Spec, t.Docker = &next, cmp.Or(c.Docker, t.Docker)
 	s.touchTask(t)
 	s.taskEvent(t, "update")
-	out := t.Task
+	out := t.whole()
 	return Result{Task: &out}
 }

@@ -36,7 +36,7 @@ func TestStartAgain(t *testing.T) {
 	c.must(Command{StopTask: &StopTask{Ref: "c1"}})
 	c.settle()
 	if x.holds() || x.Status.State != spec.TaskShutdown {
-		t.Fatalf("%+v", x.Task)
+		t.Fatalf("%+v", x.whole())
 	}
 	if r := start("c1", 3, false); !errors.Is(r.Err, ErrConflict) {
 		t.Fatalf("a run that can't be the next: %v", r.Err)
@@ -48,14 +48,14 @@ func TestStartAgain(t *testing.T) {
 	}
 	c.settle()
 	if x.Run != 1 || x.Status.Run != 1 || x.Status.State != spec.TaskRunning || x.Attachments[0].Addrs[0] != was {
-		t.Fatalf("address %s before, then %+v", was, x.Task)
+		t.Fatalf("address %s before, then %+v", was, x.whole())
 	}
 
 	// Late word of the run before changes nothing, nor does one that can't be.
 	for _, run := range []int{0, maxRun + 1} {
 		c.must(Command{ReportTasks: &ReportTasks{Node: n.id, Tasks: map[string]spec.TaskStatus{x.ID: {State: spec.TaskFailed, Run: run, Released: true}}, Now: c.now}})
 		if x.Status.State != spec.TaskRunning || !x.holds() {
-			t.Fatalf("after word of run %d: %+v", run, x.Task)
+			t.Fatalf("after word of run %d: %+v", run, x.whole())
 		}
 	}
 
@@ -66,14 +66,14 @@ func TestStartAgain(t *testing.T) {
 	}
 	for x.Status.Run != 2 {
 		if !x.holds() {
-			t.Fatalf("released between two runs: %+v", x.Task)
+			t.Fatalf("released between two runs: %+v", x.whole())
 		}
 		c.now += 1000
 		c.step(n)
 	}
 	c.settle()
 	if x.Status.State != spec.TaskRunning || x.started == started {
-		t.Fatalf("%+v started %d, %d", x.Task, started, x.started)
+		t.Fatalf("%+v started %d, %d", x.whole(), started, x.started)
 	}
 
 	// Its address has gone to another, which asked for it.
@@ -85,7 +85,7 @@ func TestStartAgain(t *testing.T) {
 	}
 	c.settle()
 	if got := x.Attachments[0].Addrs[0]; got == was || x.Status.State != spec.TaskRunning {
-		t.Fatalf("%+v", x.Task)
+		t.Fatalf("%+v", x.whole())
 	}
 	c.must(Command{StopTask: &StopTask{Ref: "c2"}})
 	c.settle()
@@ -166,7 +166,7 @@ func TestRenameTask(t *testing.T) {
 	c.must(Command{StartTask: &StartTask{Ref: "c1", Run: 1, Now: c.now}})
 	c.settle()
 	if x.Status.State != spec.TaskRunning {
-		t.Errorf("%+v", x.Task)
+		t.Errorf("%+v", x.whole())
 	}
 }
 

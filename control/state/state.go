@@ -103,7 +103,7 @@ type service struct {
 }
 
 type task struct {
-	spec.Task
+	taskRecord
 	seq     uint64         // age
 	rev     uint64         // the service's when it was made
 	started int64          // when it was first seen running; Unix milliseconds, leader's clock; 0: never
@@ -346,7 +346,7 @@ func (s *State) sorted(ts []*task) []spec.Task {
 	})
 	out := make([]spec.Task, len(ts))
 	for i, t := range ts {
-		out[i] = t.Task
+		out[i] = t.whole()
 	}
 	return out
 }
@@ -357,7 +357,7 @@ func (s *State) Task(ref string) (spec.Task, error) {
 	if err != nil {
 		return spec.Task{}, err
 	}
-	return t.Task, nil
+	return t.whole(), nil
 }
 
 func (s *State) task(ref string) (*task, error) {
@@ -402,7 +402,7 @@ func (s *State) NodeByID(id string) (spec.Node, bool) {
 // TaskByID finds a task by its whole ID.
 func (s *State) TaskByID(id string) (spec.Task, bool) {
 	if t := s.tasks[id]; t != nil {
-		return t.Task, true
+		return t.whole(), true
 	}
 	return spec.Task{}, false
 }

@@ -32,6 +32,7 @@ func (s *State) put(t *task) {
 			return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.seq, b.seq))
 		})
 		v.tasks = slices.Insert(v.tasks, i, t)
+		shareSpec(v.tasks, i)
 	}
 	if n := s.nodes[t.Node]; n != nil {
 		n.tasks[t.ID] = t
@@ -207,9 +208,9 @@ func (s *State) createTask(c *CreateTask) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	t := &task{seq: s.seq + 1, Task: spec.Task{ID: c.ID, Ports: ports, Name: c.Name, Spec: ts, Desired: spec.DesiredRunning,
-		Status: spec.TaskStatus{State: spec.TaskAssigned, At: c.Created}, Version: s.index, Created: c.Created,
-		Docker: c.Docker}}
+	t := &task{seq: s.seq + 1, taskRecord: taskRecord{ID: c.ID, Ports: ports, Name: c.Name, Spec: &ts,
+		Desired: spec.DesiredRunning, Status: spec.TaskStatus{State: spec.TaskAssigned, At: c.Created},
+		Version: s.index, Created: c.Created, Docker: c.Docker}}
 	if s.rules >= spec.LevelContainers && slices.ContainsFunc(c.Ports, func(p spec.Port) bool { return p.Published == 0 }) {
 		t.asked = slices.Clone(c.Ports)
 	}
@@ -231,7 +232,7 @@ func (s *State) createTask(c *CreateTask) Result {
 	s.put(t)
 	s.bindTask(t)
 	s.taskEvent(t, "create")
-	out := t.Task
+	out := t.whole()
 	return Result{Task: &out}
 }
 
@@ -255,7 +256,7 @@ func (s *State) stopTask(c *StopTask) Result {
 		t.Stopping = c.Stopping
 	}
 	s.end(t, desired)
-	out := t.Task
+	out := t.whole()
 	out.Desired = desired
 	if v := s.services[t.Service]; v != nil {
 		s.finish(v)

@@ -136,9 +136,10 @@ func (v *service) renewPrevious(old spec.ServiceSpec) {
 // retell gives the tasks that stay the service's way to pull. Their nodes may have to pull again.
 func (s *State) retell(v *service) {
 	want := v.Spec.Task
-	for _, t := range v.tasks {
+	for i, t := range v.tasks {
 		if t.rev == v.rev && (t.Live() || t.holds()) && (t.Spec.RegistryAuth != want.RegistryAuth || t.Spec.Pull != want.Pull) {
-			t.Spec.RegistryAuth, t.Spec.Pull = want.RegistryAuth, want.Pull
+			t.changeSpec(func(sp *spec.TaskSpec) { sp.RegistryAuth, sp.Pull = want.RegistryAuth, want.Pull })
+			shareSpec(v.tasks, i)
 			s.touchTask(t)
 		}
 	}

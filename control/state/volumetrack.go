@@ -58,7 +58,7 @@ func (vs *volumes) usesOf(t *task) []spec.VolumeUse {
 		return t.Spec.VolumeUses()
 	}
 	then := v.Service
-	then.Spec.Task = t.Spec
+	then.Spec.Task = *t.Spec
 	return then.VolumeUses(t.Slot)
 }
 

@@ -57,7 +57,7 @@ func (w *writers) begin(t *task, n *node) {
 	if t.Spec.SingleWriter {
 		w.leases = append(w.leases, WriterLease{
 			Task: t.ID, Service: t.ServiceName(), Slot: t.Slot, Node: n.ID, NodeName: n.Name,
-			Length: t.Spec.Lease(), Writes: writtenSources(t.Spec),
+			Length: t.Spec.Lease(), Writes: writtenSources(*t.Spec),
 		})
 	}
 }
