@@ -107,7 +107,7 @@ func (s *service) stillHolds(address string) (name string) {
 func (s *service) ListAddresses(
 	ctx context.Context, req *connect.Request[shoalv1.ListAddressesRequest],
 ) (*connect.Response[shoalv1.ListAddressesResponse], error) {
-	if err := s.m.awaitReports(ctx); err != nil {
+	if err := s.m.awaitReports(ctx, subjects{}); err != nil {
 		return nil, err
 	}
 	return readList(s, req.Msg, s.addressList)

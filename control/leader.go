@@ -86,8 +86,8 @@ func (m *Manager) tells(id string) {
 
 // awaitReports waits until every node that is ready has said how its tasks are to this
 // leader, for a moment after it was elected: if all machines were started anew, what the
-// state says runs is of before. Its error is ctx's.
-func (m *Manager) awaitReports(ctx context.Context) error {
+// state says runs is of before. A call about some objects waits only for their nodes. Its error is ctx's.
+func (m *Manager) awaitReports(ctx context.Context, about subjects) error {
 	for {
 		m.mu.Lock()
 		over := m.leadership == nil || time.Since(m.began) > m.cfg.Tuning.FirstReports
@@ -99,8 +99,10 @@ func (m *Manager) awaitReports(ctx context.Context) error {
 		m.mu.Unlock()
 		missing, live := false, m.cfg.Liveness()
 		m.fsm.read(func(s *state.State) {
+			needed := about.nodes(s)
 			missing = len(s.NodesWhere(func(n *spec.Node) bool {
-				return n.Status == spec.NodeReady && !told[n.ID] && live[n.ID] != spec.PeerDead
+				return (needed == nil || needed[n.ID]) && n.Status == spec.NodeReady && !told[n.ID] &&
+					live[n.ID] != spec.PeerDead
 			})) > 0
 		})
 		if !missing {
@@ -110,6 +112,36 @@ func (m *Manager) awaitReports(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// subjects are the references of the services and tasks that a call is about. Without any it is about everything.
+type subjects struct{ services, tasks []string }
+
+// nodes returns the IDs of the nodes whose reports tell how the subjects are, or nil for all nodes. It skips wrong
+// references, which the call itself reports.
+func (a subjects) nodes(s *state.State) map[string]bool {
+	if len(a.services)+len(a.tasks) == 0 {
+		return nil
+	}
+	out := map[string]bool{}
+	for _, ref := range a.services {
+		v, err := s.Service(ref)
+		if err != nil {
+			continue
+		}
+		for _, t := range s.Tasks(state.TaskFilter{Service: v.ID, All: true}) {
+			out[t.Node] = true
+		}
+		for _, n := range s.Awaited(v.ID, func(id string) bool { return !out[id] }) {
+			out[n.ID] = true
+		}
+	}
+	for _, ref := range a.tasks {
+		if t, err := s.Task(ref); err == nil {
+			out[t.Node] = true
+		}
+	}
+	return out
 }
 
 // follows notes which assignment a node's kernel follows.

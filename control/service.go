@@ -266,7 +266,7 @@ func (s *service) UpdateService(ctx context.Context, req *connect.Request[shoalv
 }
 
 func (s *service) ListServices(ctx context.Context, req *connect.Request[shoalv1.ListServicesRequest]) (*connect.Response[shoalv1.ListServicesResponse], error) {
-	if err := s.m.awaitReports(ctx); err != nil {
+	if err := s.m.awaitReports(ctx, subjects{services: req.Msg.Refs}); err != nil {
 		return nil, err
 	}
 	resp := &shoalv1.ListServicesResponse{}
@@ -338,11 +338,15 @@ func (s *service) CreateTask(ctx context.Context, req *connect.Request[shoalv1.C
 }
 
 func (s *service) ListTasks(ctx context.Context, req *connect.Request[shoalv1.ListTasksRequest]) (*connect.Response[shoalv1.ListTasksResponse], error) {
-	if err := s.m.awaitReports(ctx); err != nil {
+	r := req.Msg
+	about := subjects{tasks: r.Refs}
+	if r.Service != "" {
+		about.services = []string{r.Service}
+	}
+	if err := s.m.awaitReports(ctx, about); err != nil {
 		return nil, err
 	}
 	resp := &shoalv1.ListTasksResponse{}
-	r := req.Msg
 	err := s.read(func(st *state.State) error {
 		f := state.TaskFilter{All: r.All}
 		if r.Service != "" {

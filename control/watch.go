@@ -38,7 +38,11 @@ func (s *service) Watch(ctx context.Context, req *connect.Request[shoalv1.WatchR
 	if err != nil {
 		return err
 	}
-	if err := s.m.awaitReports(ctx); err != nil {
+	var about subjects
+	if r.Volumes == nil && r.Addresses == nil && r.Nodes == nil {
+		about = subjects{r.Services, r.Tasks}
+	}
+	if err := s.m.awaitReports(ctx, about); err != nil {
 		return err
 	}
 	alive := time.NewTicker(s.m.cfg.Tuning.Alive)
