@@ -79,7 +79,11 @@ type Forwarder struct {
 	handler  http.Handler
 	leader   string // last known, HOST:PORT
 	found    string // by the last search; leader may be forgotten since
-	replaced bell   // rings when found changes
+	replaced bell   // rings when found changes, and when a new leader calls
+
+	// tenure ends when found changes, and with it the calls that wait for an earlier leader.
+	tenure    context.Context
+	endTenure context.CancelFunc
 }
 
 // NewForwarder makes a Forwarder for a node that is no manager yet.
@@ -90,7 +94,10 @@ func NewForwarder(cfg ForwarderConfig) *Forwarder {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Forwarder{cfg: cfg, client: cfg.Peer.Managers(), patient: cfg.Peer.PatientManagers(), replaced: make(bell), attaching: make(chan struct{}, maxAttachCalls)}
+	f := &Forwarder{cfg: cfg, client: cfg.Peer.Managers(), patient: cfg.Peer.PatientManagers(), replaced: make(bell),
+		attaching: make(chan struct{}, maxAttachCalls)}
+	f.tenure, f.endTenure = context.WithCancel(context.Background())
+	return f
 }
 
 // SetManager tells that this node is a manager now, or (nil) no longer.
@@ -113,6 +120,7 @@ func (f *Forwarder) local() (*Manager, http.Handler) {
 func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m, h := f.local()
 	if r.URL.Path == peer.LeaderPath {
+		f.hearHerald(r)
 		f.serveLeader(w, m)
 		return
 	}
@@ -263,7 +271,8 @@ func (f *Forwarder) patience(usual time.Duration) time.Duration {
 	return f.cfg.Patience(usual)
 }
 
-// Replaced returns a channel that is closed when the managers name another leader than they did last.
+// Replaced returns a channel that is closed when the managers name another leader than they did last, or a new
+// leader calls.
 func (f *Forwarder) Replaced() <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -326,6 +335,47 @@ func (f *Forwarder) forget(addr string) {
 	if f.leader == addr {
 		f.leader = ""
 	}
+}
+
+// follow has the next calls go to a leader.
+func (f *Forwarder) follow(leader string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.found != leader {
+		f.replaced.ring()
+		f.endTenure()
+		f.tenure, f.endTenure = context.WithCancel(context.Background())
+	}
+	f.leader, f.found = leader, leader
+}
+
+// hearHerald follows a manager that says it is the new leader. A search trusts any manager's word, too. If the word
+// is outdated, the next call is refused and starts a search.
+func (f *Forwarder) hearHerald(r *http.Request) {
+	leader := r.Header.Get(leaderHeader)
+	if _, err := netip.ParseAddrPort(leader); err != nil || peer.CallerFrom(r.Context()).Kind != peer.Manager {
+		return
+	}
+	if m, _ := f.local(); m == nil {
+		f.follow(leader)
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.replaced.ring() // Raft tells a manager where the leader is
+}
+
+// whenFound calls replaced once a node without a manager follows another leader than the one at addr, unless stop
+// was called.
+func (f *Forwarder) whenFound(addr string, replaced func()) (stop func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.found != "" && f.found != addr {
+		replaced()
+		return func() {}
+	}
+	end := context.AfterFunc(f.tenure, replaced)
+	return func() { end() }
 }
 
 // serveLeader tells who leads, in text: the control address, or nothing.
@@ -411,12 +461,7 @@ func (f *Forwarder) askManagers(ctx context.Context) (leader string, silent []st
 		}
 		if a.leader != "" {
 			f.removed.Store(false)
-			f.mu.Lock()
-			if f.found != a.leader {
-				f.replaced.ring()
-			}
-			f.leader, f.found = a.leader, a.leader
-			f.mu.Unlock()
+			f.follow(a.leader)
 			return a.leader, nil
 		}
 		if a.err != nil {
@@ -538,6 +583,8 @@ func (f *Forwarder) forward(w http.ResponseWriter, r *http.Request, addr string,
 	answered := func() {}
 	if m, _ := f.local(); m != nil && again(r) {
 		answered = whenReplaced(ctx, m, addr, cancel)
+	} else if again(r) {
+		answered = f.whenFound(addr, cancel)
 	}
 	resp, err := f.do(req)
 	if answered(); err != nil {

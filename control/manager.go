@@ -397,6 +397,13 @@ func (m *Manager) lead(ctx context.Context) {
 		return
 	}
 	m.reach.Begin()
+	herald := &herald{fsm: m.fsm, peer: m.cfg.Peer, addr: string(m.address()), largeAbove: m.cfg.Tuning.LargeAbove,
+		log: m.log, reported: func(node string) bool {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			return m.told[node]
+		}}
+	m.fsm.read(func(s *state.State) { herald.since = s.Index() })
 	now := time.Now()
 	m.mu.Lock()
 	m.leadership, m.verified, m.began, m.told = ctx, now, now, map[string]bool{}
@@ -416,6 +423,7 @@ func (m *Manager) lead(ctx context.Context) {
 	}()
 	var wg sync.WaitGroup
 	wg.Go(func() { m.schedule(ctx) })
+	wg.Go(func() { herald.run(ctx) })
 	wg.Go(func() { m.monitor(ctx, now) })
 	wg.Go(func() { m.reach.Lead(ctx) })
 	wg.Go(func() { m.leases.Lead(ctx, term) })

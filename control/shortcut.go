@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net/http"
 
@@ -35,12 +36,19 @@ func (s shortcut) Do(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	to := func(host string) *http.Request {
-		c := r.Clone(r.Context())
+	to := func(ctx context.Context, host string) *http.Request {
+		c := r.Clone(ctx)
 		c.URL.Host, c.Host, c.Body, c.GetBody = host, host, io.NopCloser(bytes.NewReader(body)), nil
 		return c
 	}
-	resp, err := s.f.do(to(leader))
+	ctx, cancel := context.WithCancel(r.Context())
+	answered := s.f.whenFound(leader, cancel)
+	resp, err := s.f.do(to(ctx, leader))
+	if answered(); err != nil {
+		cancel()
+	} else {
+		resp.Body = cancelingBody{resp.Body, cancel}
+	}
 	switch {
 	case r.Context().Err() != nil && err != nil && peer.Verb(r.URL.Path) != "Report":
 		return nil, err // the reports find out whether the leader is gone, or only slow
@@ -51,5 +59,16 @@ func (s shortcut) Do(r *http.Request) (*http.Response, error) {
 	default:
 		resp.Body.Close()
 	}
-	return s.via.Do(to(r.URL.Host))
+	return s.via.Do(to(r.Context(), r.URL.Host))
+}
+
+// cancelingBody ends the context of its request when it is closed.
+type cancelingBody struct {
+	io.ReadCloser
+	cancel context.CancelFunc
+}
+
+func (b cancelingBody) Close() error {
+	defer b.cancel()
+	return b.ReadCloser.Close()
 }

@@ -1,0 +1,98 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// leaderHeader has a new leader's control address, in its request for peer.LeaderPath. Older agents ignore it.
+const leaderHeader = "Shoal-Leader"
+
+const (
+	// heraldTime is how long a new leader calls nodes. By then they have given up on the old leader themselves.
+	heraldTime  = 30 * time.Second
+	heraldCalls = 32 // at a time
+)
+
+// A herald tells nodes of a large cluster who the new leader is. They are patient with the old one, so they take
+// seconds to look for another, and then all connect at once. The herald calls only the nodes whose assignments
+// change meanwhile, so that these come first.
+type herald struct {
+	fsm        *fsm
+	peer       *peer.Peer
+	addr       string // the leader's control address
+	since      uint64 // index at which the term began
+	largeAbove int
+	reported   func(node string) bool // to this leader
+	log        *slog.Logger
+}
+
+// run calls each such node once. It ends after heraldTime, or with ctx.
+func (h *herald) run(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, heraldTime)
+	defer cancel()
+	var calls errgroup.Group
+	calls.SetLimit(heraldCalls)
+	defer func() { _ = calls.Wait() }()
+	called := map[string]bool{}
+	for sleep.For(ctx, planEvery) {
+		changed := h.fsm.next()
+		var due []spec.Node
+		h.fsm.read(func(s *state.State) {
+			if s.Large(h.largeAbove) {
+				due = s.NodesWhere(func(n *spec.Node) bool {
+					return !called[n.ID] && n.Status == spec.NodeReady && s.UrgentIndex(n.ID) > h.since
+				})
+			}
+		})
+		for _, n := range due {
+			called[n.ID] = true
+			// A manager's reports follow Raft at once, but its stream stays with the old leader.
+			if ctx.Err() != nil || n.Role != spec.RoleManager && h.reported(n.ID) {
+				continue
+			}
+			calls.Go(func() error {
+				if err := h.call(ctx, n); err != nil {
+					h.log.Debug("can't tell a node of the new leader", "node", n.Name, "error", err)
+				}
+				return nil
+			})
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		}
+	}
+}
+
+func (h *herald) call(ctx context.Context, n spec.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.ID+peer.LeaderPath, nil)
+	if err != nil {
+		return err
+	}
+	req.Header.Set(leaderHeader, h.addr)
+	req.Close = true
+	client := h.peer.NodesBy(func(string) (string, error) { return string(raftAddress(n)), nil })
+	defer client.CloseIdleConnections()
+	resp, err := client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("it answered %s", resp.Status)
+	}
+	return nil
+}
