@@ -242,3 +242,36 @@ func TestOneMoreServiceAllocatesLittle(t *testing.T) {
 		t.Errorf("%.0f allocations with 3,000 services, %.0f with 10", many, few)
 	}
 }
+
+// A node that dies costs the virtual IPs of its own replicas, and not all others of their network.
+func TestDeadNodeAllocatesLittle(t *testing.T) {
+	allocations := func(services int) float64 {
+		v := viewOf(rand.New(rand.NewPCG(1, 1)))
+		v.Services, v.Endpoints, v.Networks[0].Subnets = nil, nil, []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}
+		dies := slices.IndexFunc(v.Peers, func(p spec.Peer) bool { return p.ID != v.Self })
+		var put []*spec.Service
+		var replicas []*spec.Endpoint
+		for i, node := 0, v.Peers[dies].ID; i < services; i, node = i+1, v.Self {
+			id, a := fmt.Sprint("s", i), netip.AddrFrom4([4]byte{10, 1, byte(1 + i>>7), byte(2 * i)})
+			put = append(put, &spec.Service{ID: id, VIPs: []spec.VIPs{{Network: "a", Addrs: []netip.Addr{a}}},
+				Spec: spec.ServiceSpec{Name: id, EndpointMode: spec.EndpointModeVIP}})
+			replicas = append(replicas, &spec.Endpoint{Task: id, Service: id, Network: "a", Node: node,
+				Addrs: []netip.Addr{a.Next()}, State: spec.EndpointActive})
+		}
+		v.Catalog, v.Roster = v.Catalog.Edit(put, nil), v.Roster.Edit(replicas, nil)
+		var vips vip.Memo
+		vips.Desired(v)
+		return testing.AllocsPerRun(10, func() {
+			was := v
+			v = new(*was)
+			v.Peers = slices.Clone(v.Peers)
+			if v.Peers[dies].Liveness = spec.PeerDead; was.Peers[dies].Liveness == spec.PeerDead {
+				v.Peers[dies].Liveness = spec.PeerAlive
+			}
+			vips.Update(v, v.Changes(was), v.ChangedOn(was))
+		})
+	}
+	if few, many := allocations(10), allocations(1000); many > 1.5*few {
+		t.Errorf("%.0f allocations with 1,000 services, %.0f with 10", many, few)
+	}
+}

@@ -1,16 +1,18 @@
 package vip
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/shoalnet/shoal/internal/sorted"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Memo keeps the last State, so that a change of a service or an endpoint costs only the servers that it concerns.
-// The zero Memo is ready.
+// Memo keeps the last State, so that a change of a service, an endpoint or a node costs only the servers that it
+// concerns. The zero Memo is ready.
 type Memo struct {
 	view indexed
 	last State
@@ -23,21 +25,24 @@ func (m *Memo) Desired(v *spec.View) State { return m.Update(v, spec.ChangedAll,
 // spec.View.ChangedOn).
 func (m *Memo) Update(view *spec.View, changed spec.Change, networks map[string]bool) State {
 	v := index(view)
-	switch {
-	case m.view.View == nil || changed.In(spec.ChangedSelf):
-		m.last = State{}.update(v, nil)
-	case changed.In(spec.ChangedPeers | spec.ChangedNetworks):
-		m.last = m.last.update(v, networks)
-	default:
-		m.last.Networks = slices.Clone(m.last.Networks)
-		for i, was := range m.last.Networks {
-			if n, ok := v.Network(was.ID); ok && networks[n.ID] {
-				p := changedPart(v, m.view, n.ID)
-				m.last.Networks[i] = p.replace(was, desiredNetwork(v, n, p))
-			}
-		}
+	if m.view.View == nil || changed.In(spec.ChangedSelf) {
+		m.view, m.last = v, State{}.update(v, nil)
+		return m.last
 	}
-	m.view = v
+	next := State{Complete: v.Complete, Networks: slices.Grow([]Network(nil), len(v.Networks))}
+	for _, n := range v.Networks {
+		want, ok := m.last.Network(n.ID)
+		switch was, _ := m.view.Network(n.ID); {
+		case !ok || was.Version != n.Version:
+			want = desiredNetwork(v, n, nil)
+		case networks[n.ID]:
+			p := changedPart(v, m.view, n.ID, changed.In(spec.ChangedPeers))
+			want = p.replace(want, desiredNetwork(v, n, p))
+		}
+		next.Networks = append(next.Networks, want)
+	}
+	slices.SortFunc(next.Networks, func(a, b Network) int { return strings.Compare(a.ID, b.ID) })
+	m.view, m.last = v, next
 	return m.last
 }
 
@@ -47,8 +52,9 @@ type part struct {
 	addrs    map[netip.Addr]bool
 }
 
-// changedPart returns the part of a network that may differ between two Views with the same nodes and networks.
-func changedPart(v, was indexed, network string) *part {
+// changedPart returns the part of a network that may differ between two Views in which the network itself is the
+// same. nodes is set if they differ in spec.ChangedPeers.
+func changedPart(v, was indexed, network string, nodes bool) *part {
 	p := &part{services: map[string]bool{}, addrs: map[netip.Addr]bool{}}
 	for s := range v.services.Revisions(was.services) {
 		p.add(s.ID, s.VIPsOn(network))
@@ -69,12 +75,30 @@ func changedPart(v, was indexed, network string) *part {
 			p.add(e.Service, e.Addrs)
 		}
 	}
+	if nodes {
+		p.addPeers(v, was, network)
+	}
 	for _, s := range v.services.With(spec.Weighted) {
-		if moved && len(s.Spec.Balance.Prefer) > 0 { // each task is a client that counts
+		if nodes || moved && len(s.Spec.Balance.Prefer) > 0 { // each node and each task is a client that counts
 			p.services[s.ID] = true
 		}
 	}
 	return p
+}
+
+// addPeers adds the network's endpoints on the nodes that differ between two Views.
+func (p *part) addPeers(v, was indexed, network string) {
+	byID := func(a, b *spec.Peer) int { return strings.Compare(a.ID, b.ID) }
+	sorted.Pairs(v.Peers, was.Peers, byID, func(a, b *spec.Peer) {
+		if a != nil && b != nil && *a == *b {
+			return
+		}
+		for _, e := range v.endpoints.On(cmp.Or(a, b).ID) {
+			if e.Network == network {
+				p.add(e.Service, e.Addrs)
+			}
+		}
+	})
 }
 
 func (p *part) add(service string, addrs []netip.Addr) {
