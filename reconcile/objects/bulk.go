@@ -19,8 +19,12 @@ type layer[O any] struct {
 	there  bool
 }
 
-// maxOver is the number of differences from which a copy gets a base of its own.
-const maxOver = 512
+// A copy gets a base of its own from maxOver differences on, or when their square exceeds overCost times the size.
+// Each copy costs as much as its differences, and a new base as much as all objects. That rule keeps the sum low.
+const (
+	maxOver  = 512
+	overCost = 6
+)
 
 // AddBulk is Add for objects of which there may be very many. Copy doesn't copy them, and BulkChanges finds those
 // that differ between copies without looking at the others.
@@ -132,7 +136,7 @@ func (b *bulk[O]) copy() *bulk[O] {
 	switch {
 	case b.len() == 0:
 		return nil
-	case len(b.over) < maxOver:
+	case len(b.over) < maxOver && len(b.over)*len(b.over) <= overCost*b.size:
 		return &bulk[O]{b.base, maps.Clone(b.over), b.size}
 	}
 	out := &bulk[O]{make(map[any]O, b.size), map[any]layer[O]{}, b.size}

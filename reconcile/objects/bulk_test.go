@@ -52,3 +52,16 @@ func TestBulk(t *testing.T) {
 		}
 	}
 }
+
+// Each copy clones the differences from its base, so a small bulk must not keep all its objects there.
+func TestCopiesOfASmallBulkShareMostOfIt(t *testing.T) {
+	const size = 300
+	var s Set[numbered]
+	for key := range size {
+		s.AddBulk(numbered{key, 1})
+		s = s.Copy()
+	}
+	if n := len(s.bulk.over); n > size/4 {
+		t.Errorf("a copy clones %d of %d objects", n, size)
+	}
+}
