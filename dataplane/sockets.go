@@ -27,31 +27,36 @@ type socketServers struct {
 	are []fastpath.Server
 }
 
-// update selects them anew. It shares the lists of backends that have stayed the same.
+// update selects them anew. It looks only at the backends of servers that have changed.
 func (was socketServers) update(all []vip.Server) socketServers {
 	if sorted.Same(all, was.of) {
 		return was
 	}
-	is, before := socketServers{all, make([]fastpath.Server, 0, len(was.are)+1)}, was.are
-	for k := range all {
-		s := &all[k]
-		random := s.Policy == vip.Policy{Mode: spec.BalanceRandom}
-		if len(s.Backends) == 0 || !random && s.Policy != (vip.Policy{}) {
-			continue
+	var remove, add []fastpath.Server
+	byVIP := func(a, b *vip.Server) int { return a.VIP.Compare(b.VIP) }
+	sorted.Pairs(all, was.of, byVIP, func(s, old *vip.Server) {
+		if s != nil && old != nil && s.Policy == old.Policy &&
+			(sorted.Same(s.Backends, old.Backends) || slices.Equal(s.Backends, old.Backends)) {
+			return
 		}
-		for len(before) > 0 && before[0].VIP.Less(s.VIP) {
-			before = before[1:]
+		if server, ok := socketServer(s); ok {
+			add = append(add, server)
+		} else if server, ok := socketServer(old); ok {
+			remove = append(remove, server)
 		}
-		var backends []fastpath.Backend
-		same := func(a fastpath.Backend, b vip.Backend) bool { return a == fastpath.Backend(b) }
-		if len(before) > 0 && slices.EqualFunc(before[0].Backends, s.Backends, same) {
-			backends = before[0].Backends
-		} else {
-			for _, b := range s.Backends {
-				backends = append(backends, fastpath.Backend(b))
-			}
-		}
-		is.are = append(is.are, fastpath.Server{VIP: s.VIP, Random: random, Backends: backends})
+	})
+	return socketServers{all, sorted.Patch(was.are, remove, add, fastpath.Server.Compare)}
+}
+
+// socketServer converts a server. It returns false for nil, and for one that sockets can't balance.
+func socketServer(s *vip.Server) (out fastpath.Server, ok bool) {
+	random := vip.Policy{Mode: spec.BalanceRandom}
+	if s == nil || len(s.Backends) == 0 || s.Policy != random && s.Policy != (vip.Policy{}) {
+		return out, false
 	}
-	return is
+	out.VIP, out.Random = s.VIP, s.Policy == random
+	for _, b := range s.Backends {
+		out.Backends = append(out.Backends, fastpath.Backend(b))
+	}
+	return out, true
 }

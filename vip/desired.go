@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/sorted"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -74,8 +75,11 @@ type Backend struct {
 
 func (s Server) same(o Server) bool {
 	return s.VIP == o.VIP && s.Mark == o.Mark && s.Service == o.Service && s.Name == o.Name && s.Addressed == o.Addressed && s.Open == o.Open && s.Fault == o.Fault && s.Stale == o.Stale &&
-		s.Policy == o.Policy && slices.Equal(s.Backends, o.Backends)
+		s.Policy == o.Policy && sameBackends(s.Backends, o.Backends)
 }
+
+// sameBackends doesn't read lists that are shared. Among thousands of servers, each read is a cache miss.
+func sameBackends(a, b []Backend) bool { return sorted.Same(a, b) || slices.Equal(a, b) }
 
 // Takes lists the addresses of the backends that take new connections.
 func (s Server) Takes() []netip.Addr {

@@ -251,7 +251,8 @@ func stay(have []Backend, orphans []netip.Addr) []Backend {
 
 func matches(want, have *Server) bool {
 	open := slices.ContainsFunc(want.Backends, func(b Backend) bool { return b.Weight > 0 })
-	return have.Fault == "" && !have.Stale && have.Open == open && (!open || want.Policy == have.Policy) && slices.Equal(want.Backends, have.Backends)
+	return have.Fault == "" && !have.Stale && have.Open == open && (!open || want.Policy == have.Policy) &&
+		sameBackends(want.Backends, have.Backends)
 }
 
 // keep is want with the backends of have that it lacks.

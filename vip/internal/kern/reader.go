@@ -125,7 +125,7 @@ func (d *Reader) observe(w vip.Network) (vip.Network, error) {
 		}
 		return d.Read(w, scope, &have)
 	})
-	switch {
+	switch shareBackends(have.Servers, w); {
 	case err != nil:
 		return have, err
 	case scope == nil:
@@ -204,6 +204,16 @@ func (d *Reader) scope(w vip.Network, r *reading, stamp nl.Stamp, now time.Time)
 		return nil, true
 	}
 	return s, stale || len(s) > 0
+}
+
+// shareBackends gives servers that were just read the wanted lists of backends, where these are equal. Each later
+// comparison can then skip them.
+func shareBackends(read []vip.Server, want vip.Network) {
+	for i := range read {
+		if w, _ := want.Server(read[i].VIP); len(w.Backends) > 0 && slices.Equal(w.Backends, read[i].Backends) {
+			read[i].Backends = w.Backends
+		}
+	}
 }
 
 func byVIP(a, b *vip.Server) int { return a.VIP.Compare(b.VIP) }
