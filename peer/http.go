@@ -52,8 +52,14 @@ const (
 	unreadConnection = 256 * unread
 )
 
+// answerHeaders is the size of a connection's table for compressing the headers of answers, in bytes. Each new Date
+// enters it, so a larger one only fills with old dates: 15 kB of memory for each node by default.
+const answerHeaders = 512
+
 func serverHTTP2() *http.HTTP2Config {
 	return &http.HTTP2Config{
+		MaxEncoderHeaderTableSize: answerHeaders,
+
 		SendPingTimeout: 15 * time.Second, PingTimeout: 15 * time.Second,
 		MaxReceiveBufferPerStream: unread, MaxReceiveBufferPerConnection: unreadConnection,
 	}
