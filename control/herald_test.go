@@ -183,5 +183,6 @@ func TestCallsWaitOnlyForTheirNodes(t *testing.T) {
 		}
 	}
 	waits("list all services", services())
-	waits("watch the nodes, too", watch(&shoalv1.WatchRequest{Services: []string{"web"}, Nodes: &shoalv1.ListNodesRequest{}}))
+	waits("watch the nodes, too",
+		watch(&shoalv1.WatchRequest{Services: []string{"web"}, Nodes: &shoalv1.ListNodesRequest{}}))
 }
