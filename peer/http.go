@@ -52,9 +52,12 @@ const (
 	unreadConnection = 256 * unread
 )
 
-// answerHeaders is the size of a connection's table for compressing the headers of answers, in bytes. Each new Date
-// enters it, so a larger one only fills with old dates: 15 kB of memory for each node by default.
-const answerHeaders = 512
+// Sizes of a connection's tables for compressing headers, in bytes. Each new date, length and timeout enters them, so
+// larger ones only fill with old values. Those of net/http take 20 kB of the leader's heap for each node.
+const (
+	answerHeaders = 512
+	workerHeaders = 1024
+)
 
 func serverHTTP2() *http.HTTP2Config {
 	return &http.HTTP2Config{

@@ -28,7 +28,8 @@ func (p *Peer) PatientManagers() *http.Client {
 		return c, nil
 	})
 	t := c.Transport.(*http.Transport)
-	t.HTTP2 = &http.HTTP2Config{SendPingTimeout: 20 * time.Second, PingTimeout: 15 * time.Second}
+	t.HTTP2 = &http.HTTP2Config{SendPingTimeout: 20 * time.Second, PingTimeout: 15 * time.Second,
+		MaxEncoderHeaderTableSize: workerHeaders}
 	// Without TLS of its own, net/http would dial again after this time even if the connection is in
 	// use. The manager closes idle connections.
 	t.IdleConnTimeout = 0
