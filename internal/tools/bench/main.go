@@ -7,7 +7,7 @@
 //	go run ./internal/tools/bench -overlay auto,off -rounds 9
 //	go run ./internal/tools/bench -encrypted
 //	go run ./internal/tools/bench -names
-//	go run ./internal/tools/bench -scale 3,200,2000,10000
+//	go run ./internal/tools/bench -scale 200,2000,10000
 //	go run ./internal/tools/bench -endpoints 0,10000
 //	go run ./internal/tools/bench -containers
 //	go run ./internal/tools/bench -volumes
@@ -54,7 +54,7 @@ func main() {
 	flag.StringVar(&b.fastPath, "fast-path", "auto", "the agents' --fast-path, without -overlay: auto, network, off, 6.1 or 6.12")
 	onlyEncrypted := flag.Bool("encrypted", false, "measure an encrypted network alone, beside WireGuard")
 	onlyNames := flag.Bool("names", false, "measure the name server alone, beside CoreDNS if BIN/bench-coredns is there")
-	scale := flag.String("scale", "", "measure one more service, and agents with nothing to do, with so many services there: 3,200,2000,10000")
+	scale := flag.String("scale", "", "measure one more service, and agents with nothing to do, with so many services there: 200,2000,10000")
 	endpoints := flag.String("endpoints", "", "measure one more service in one node's data plane, with so many services of 5 replicas on other nodes: 0,10000")
 	page := flag.String("page", "", "write this page from the template and the output of runs in the directory that follows as an argument")
 	onlyContainers := flag.Bool("containers", false, "measure containers alone, beside Docker's if dockerd is installed")
