@@ -32,13 +32,16 @@ var comparisons = slices.Concat(overlayRows(), []comparison{
 
 // overlayRows are the comparisons with Docker's overlay.
 func overlayRows() (rows []comparison) {
-	for _, path := range []string{"auto", "6.1"} {
-		for _, setting := range []string{settingOf(path), settingOf(path) + ", with rules"} {
-			for _, head := range []string{headStream, headConnections, headLatency} {
-				rows = append(rows, comparison{setting + ": " + head, "Docker's overlay", "overlay", toDocker, head, setting + " |", "", false})
-			}
+	add := func(setting string, heads ...string) {
+		for _, head := range heads {
+			rows = append(rows, comparison{setting + ": " + head, "Docker's overlay", "overlay", toDocker, head, setting + " |", "", false})
 		}
 	}
+	for _, setting := range []string{settingOf("auto"), settingOf("6.1")} {
+		add(setting, headStream, headConnections, headLatency, headDatagrams)
+		add(setting+", with rules", headStream, headConnections, headLatency)
+	}
+	add(settingOf("off"), headStream, headConnections, headLatency)
 	return rows
 }
 
@@ -46,7 +49,7 @@ func overlayRows() (rows []comparison) {
 func instructionRows() (rows []comparison) {
 	for _, way := range []string{byVIP, byOtherPort} {
 		for _, rules := range []string{"", " with rules"} {
-			rows = append(rows, comparison{"Linux 6.1" + rules + ": instructions of a " + way, "Swarm", "swarm",
+			rows = append(rows, comparison{"Linux 6.1" + rules + ": instructions, " + way, "Swarm", "swarm",
 				"Linux 6.1,", opConnection, way + ": Shoal" + rules + " |", way + ": Swarm", true})
 		}
 	}

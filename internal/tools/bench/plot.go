@@ -27,7 +27,7 @@ func plot(all []verdict) string {
 		if v.times < 1 {
 			colour = "#d55e00"
 		}
-		fmt.Fprintf(&s, `<text x="%.0f" y="%d" text-anchor="end">%s</text>`, x(0.25)-10, y+16, html.EscapeString(v.what+", to "+v.peer))
+		fmt.Fprintf(&s, `<text x="%.0f" y="%d" text-anchor="end">%s</text>`, x(0.25)-10, y+16, html.EscapeString(strings.ReplaceAll(v.what, "`", "")+", to "+v.peer))
 		fmt.Fprintf(&s, `<path d="M%d %dH%.0f" stroke="%s" stroke-width="16"/>`+"\n", even, y+row/2, x(v.times), colour)
 	}
 	return s.String() + "</svg>\n"
