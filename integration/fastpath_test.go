@@ -52,7 +52,7 @@ func TestIsolationOnEachPath(t *testing.T) {
 }
 
 // TestDevicesAreReadyForTheFastPath: a device drops packets while its qdiscs change. So it has its
-// qdisc from the start, and keeps it, also in a network that has no programs.
+// qdisc from the start, and keeps it.
 func TestDevicesAreReadyForTheFastPath(t *testing.T) {
 	if err := tc.Probe(); err != nil {
 		t.Skipf("the kernel has no fast path: %v", err)
@@ -69,7 +69,7 @@ func TestDevicesAreReadyForTheFastPath(t *testing.T) {
 }
 
 // testHostBypass: agents set the bypass up, also after a restart; trace and flows know its
-// connections; and a service's rules end it.
+// connections; and it stays when a service gets rules.
 func testHostBypass(t *testing.T, s site) {
 	if !tc.CanBypass() {
 		t.Skip("the kernel has no host bypass")
@@ -84,7 +84,7 @@ func testHostBypass(t *testing.T, s site) {
 		}
 		return n
 	}
-	expect := func(bypass bool) {
+	expect := func() {
 		t.Helper()
 		s.eventually(30*time.Second, func() error {
 			before := byKernel()
@@ -93,13 +93,13 @@ func testHostBypass(t *testing.T, s site) {
 			}
 			n, way := byKernel()-before, s.ok("node1", "shoal trace c1 web:80")
 			// Each answer has a SYN, which never takes the bypass, and at least two more packets.
-			if (n < 500) != bypass || strings.Contains(way, "host bypass") != bypass {
-				return fmt.Errorf("want bypass %t: the VXLAN device sent %d packets of 200 answers, and trace says %s", bypass, n, way)
+			if n >= 500 || !strings.Contains(way, "host bypass") {
+				return fmt.Errorf("no bypass: the VXLAN device sent %d packets of 200 answers, and trace says %s", n, way)
 			}
 			return nil
 		})
 	}
-	expect(true)
+	expect()
 	if out := s.ok("node1", "shoal flows"); !strings.Contains(out, "c1") {
 		t.Errorf("flows: %s", out)
 	}
@@ -113,10 +113,10 @@ func testHostBypass(t *testing.T, s site) {
 	if err := s.Start(t.Context(), "node2"); err != nil {
 		t.Fatal(err)
 	}
-	expect(true)
+	expect()
 	line.say("with the next agent")
 	s.whoami("db", 1, "--network app --allow-from web")
-	expect(false)
+	expect()
 	line.say("with rules")
 }
 
