@@ -106,7 +106,9 @@ func (w *twin) endsAtOnce(r twinRoute, c twinConn) error {
 			return errors.New("new connections are still allowed")
 		}
 	}
-	if _, err := c.client.Write([]byte("x")); err != nil {
+	if _, err := c.client.Write([]byte("x")); errorName(err) == "ECONNRESET" {
+		return nil // a delayed ACK was its next packet
+	} else if err != nil {
 		return err
 	}
 	if err := c.client.SetReadDeadline(time.Now().Add(slow(30 * time.Second))); err != nil {

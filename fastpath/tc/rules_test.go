@@ -51,7 +51,9 @@ func (c *cluster) allow(node int, may bool) {
 // refused checks that a client's next packet ends its connection, and doesn't arrive.
 func (c *cluster) refused(client, server net.Conn) {
 	c.Helper()
-	if _, err := client.Write([]byte("x")); err != nil {
+	if _, err := client.Write([]byte("x")); errors.Is(err, syscall.ECONNRESET) {
+		return // a delayed ACK was its next packet
+	} else if err != nil {
 		c.Fatal(err)
 	}
 	_ = client.SetReadDeadline(time.Now().Add(10 * time.Second))
