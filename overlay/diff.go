@@ -170,9 +170,11 @@ func diff(want, have State) []reconcile.Op {
 			}
 		}
 	}
-	for _, w := range want.All() {
-		if p, ok := w.(Port); ok && absent[p.TaskNetns] {
-			unwired[[2]string{p.Netns, p.Dev}] = true
+	if len(absent) > 0 {
+		for _, w := range want.All() {
+			if p, ok := w.(Port); ok && absent[p.TaskNetns] {
+				unwired[[2]string{p.Netns, p.Dev}] = true
+			}
 		}
 	}
 
