@@ -17,6 +17,7 @@ import (
 
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/sorted"
 	"github.com/shoalnet/shoal/reconcile"
 )
 
@@ -33,6 +34,7 @@ type Sockets struct {
 	// What the maps have. Only this process writes them, so they are read only by sweeps.
 	due     time.Time
 	servers []fastpath.Server
+	lent    bool // Observe has returned servers, so it must be copied before a change
 	callers map[socketCallerKey]socketCaller
 	cookies map[string]uint64 // of namespaces, by name
 }
@@ -142,6 +144,9 @@ func (s *Sockets) Observe(ctx context.Context, want fastpath.Sockets) (out fastp
 	if err := s.read(); err != nil {
 		return out, fmt.Errorf("balancing in sockets: %w", err)
 	}
+	if !s.lent {
+		shareBackends(s.servers, want.Servers)
+	}
 	names := map[uint64]string{}
 	for _, c := range want.Callers {
 		if err := ctx.Err(); err != nil {
@@ -162,11 +167,22 @@ func (s *Sockets) Observe(ctx context.Context, want fastpath.Sockets) (out fastp
 			Subnet: netip.PrefixFrom(addrOf(key.Subnet), int(key.Bits)-cookieBits), VNI: v.Vni, Own: addrOf(v.Own)})
 	}
 	slices.SortFunc(out.Callers, fastpath.Caller.Compare)
-	out.Servers = slices.Clone(s.servers)
+	out.Servers, s.lent = s.servers, true
 	if s.detached() {
 		out.Fault = "a program was detached from " + s.cgroup
 	}
 	return out, nil
+}
+
+// shareBackends gives servers the wanted lists of backends, where these are equal. Later comparisons can then
+// skip them.
+func shareBackends(have, want []fastpath.Server) {
+	order := func(a, b *fastpath.Server) int { return a.Compare(*b) }
+	sorted.Pairs(have, want, order, func(h, w *fastpath.Server) {
+		if h != nil && w != nil && !sorted.Same(h.Backends, w.Backends) && slices.Equal(h.Backends, w.Backends) {
+			h.Backends = w.Backends
+		}
+	})
 }
 
 // cookieBits come before a subnet's in a caller's key.
@@ -183,6 +199,7 @@ func (s *Sockets) read() (err error) {
 	if s.servers, err = s.shared.readServers(); err != nil {
 		return err
 	}
+	s.lent = false
 	clear(s.cookies)
 	clear(s.callers)
 	if s.links != nil {
@@ -238,6 +255,9 @@ func (s *Sockets) Apply(ctx context.Context, op reconcile.Op) error {
 func (s *Sockets) setServer(w fastpath.Server) error {
 	if err := s.shared.setServer(w); err != nil {
 		return err
+	}
+	if s.lent {
+		s.servers, s.lent = append(make([]fastpath.Server, 0, len(s.servers)+1), s.servers...), false
 	}
 	switch i, was := slices.BinarySearchFunc(s.servers, w, fastpath.Server.Compare); {
 	case len(w.Backends) > 0 && was:

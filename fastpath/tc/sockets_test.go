@@ -241,6 +241,20 @@ func TestSocketsLeaveToRules(t *testing.T) {
 	expect("no agent", addrB)
 }
 
+func TestObservedSocketsStay(t *testing.T) {
+	b := buildBalanced(t)
+	b.socketsTodo() // reads the maps
+	before, err := b.sockets.Observe(t.Context(), b.desired)
+	if err != nil {
+		t.Fatal(err)
+	}
+	was := b.desired
+	b.weigh(removed, 1)
+	if ops := fastpath.DiffSockets(was, before); len(ops) != 0 {
+		t.Errorf("a later change has altered what was observed: %v", ops)
+	}
+}
+
 func TestSocketsAreRepaired(t *testing.T) {
 	b := buildBalanced(t)
 	b.weigh(removed, 1)
