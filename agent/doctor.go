@@ -39,6 +39,7 @@ func (m *member) checks() []doctor.Check {
 		checks.Names,
 		checks.Services,
 		checks.Canaries,
+		checks.StableAddresses,
 		checks.Volumes,
 		writers.Advice{Volumes: cfg.Volumes}.Check,
 		m.images.CheckServices,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/dataplane"
@@ -53,7 +54,8 @@ func (m sources) Names(v *spec.View, nodes []spec.Node) {
 }
 
 // Gone resets the connections of this node's tasks to removed virtual IPs, after the kernel has
-// removed them. Packets on these connections would otherwise get no answer.
+// removed them. Packets on these connections would otherwise get no answer. It does the same for
+// stable addresses that another task has got, except in that task.
 func (m sources) Gone(ctx context.Context, gone map[string][]netip.Addr) {
 	ctx, cancel := context.WithTimeout(ctx, runner.DrainTimeout)
 	defer cancel()
@@ -62,7 +64,11 @@ func (m sources) Gone(ctx context.Context, gone map[string][]netip.Addr) {
 	for _, sb := range sandboxes {
 		var addrs []netip.Addr
 		for _, a := range sb.Attachments {
-			addrs = append(addrs, gone[a.Network]...)
+			for _, x := range gone[a.Network] {
+				if !slices.Contains(a.Addrs, x) {
+					addrs = append(addrs, x)
+				}
+			}
 		}
 		if len(addrs) == 0 || sb.Netns == "" || m.ctx.Err() != nil {
 			continue

@@ -115,6 +115,7 @@ func NetworkAttachments(in []spec.NetworkAttachment) []*shoalv1.NetworkAttachmen
 	for _, a := range in {
 		w := plainNetworkAttachment(&a)
 		w.Addrs = texts(a.Addrs)
+		w.ReplicaAddrs, w.Spare = texts(a.ReplicaAddrs), texts(a.Spare)
 		out = append(out, w)
 	}
 	return out
@@ -126,6 +127,12 @@ func ToNetworkAttachments(in []*shoalv1.NetworkAttachment) ([]spec.NetworkAttach
 	for _, w := range in {
 		a := toPlainNetworkAttachment(w)
 		var err error
+		if a.ReplicaAddrs, err = Addrs("chosen address on network "+a.Network, w.GetReplicaAddrs()); err != nil {
+			return nil, err
+		}
+		if a.Spare, err = Addrs("spare address on network "+a.Network, w.GetSpare()); err != nil {
+			return nil, err
+		}
 		if a.Addrs, err = Addrs("address on network "+a.Network, w.GetAddrs()); err != nil {
 			return nil, err
 		}
@@ -336,6 +343,10 @@ func Service(s spec.Service, running int) *shoalv1.Service {
 	for _, v := range s.VIPs {
 		out.Vips = append(out.Vips, &shoalv1.VIPs{Network: v.Network, Addrs: texts(v.Addrs)})
 	}
+	out.Stable, out.StableByDefault = s.Stable, s.StableByDefault
+	for _, k := range s.SlotAddrs {
+		out.SlotAddrs = append(out.SlotAddrs, &shoalv1.SlotAddrs{Slot: int32(k.Slot), Network: k.Network, Addrs: texts(k.Addrs)})
+	}
 	if s.Previous != nil {
 		out.PreviousSpec = ServiceSpec(*s.Previous)
 	}
@@ -369,6 +380,14 @@ func ToService(s *shoalv1.Service) (spec.Service, error) {
 	out.Update = ToUpdateStatus(s.GetUpdateStatus())
 	if out.Canary, err = ToCanary(s.GetCanary()); err != nil {
 		return out, err
+	}
+	out.Stable, out.StableByDefault = s.GetStable(), s.GetStableByDefault()
+	for _, k := range s.GetSlotAddrs() {
+		addrs, err := Addrs("stable address of "+out.Spec.Name, k.GetAddrs())
+		if err != nil {
+			return out, err
+		}
+		out.SlotAddrs = append(out.SlotAddrs, spec.SlotAddrs{Slot: int(k.GetSlot()), Network: k.GetNetwork(), Addrs: addrs})
 	}
 	for _, v := range s.GetVips() {
 		addrs, err := Addrs("virtual IP of "+out.Spec.Name, v.GetAddrs())
@@ -428,7 +447,7 @@ func Task(t spec.Task) *shoalv1.Task {
 		Docker: t.Docker}
 	for _, a := range t.Attachments {
 		out.Attachments = append(out.Attachments, &shoalv1.Attachment{Network: a.Network, Addrs: texts(a.Addrs), Aliases: a.Aliases, Iface: a.Iface, Leaving: a.Leaving, Joined: a.Joined, Fixed: a.Fixed, Mac: a.MAC, Service: a.Service,
-			Links: a.Links})
+			Links: a.Links, Tenure: a.Tenure})
 	}
 	return out
 }
@@ -454,7 +473,7 @@ func ToTask(t *shoalv1.Task) (spec.Task, error) {
 			return out, err
 		}
 		out.Attachments = append(out.Attachments, spec.Attachment{Network: a.GetNetwork(), Addrs: addrs, Aliases: a.GetAliases(), Iface: a.GetIface(), Leaving: a.GetLeaving(), Joined: a.GetJoined(), Fixed: a.GetFixed(), MAC: a.GetMac(), Service: a.GetService(),
-			Links: a.GetLinks()})
+			Links: a.GetLinks(), Tenure: a.GetTenure()})
 	}
 	return out, nil
 }

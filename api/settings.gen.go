@@ -34,6 +34,7 @@ func plainServiceSpec(in *spec.ServiceSpec) *shoalv1.ServiceSpec {
 		Attach:           in.Attach,
 		OnMissingVolume:  in.OnMissingVolume,
 		Egress:           in.Egress,
+		StableAddresses:  in.StableAddresses,
 	}
 }
 
@@ -62,6 +63,7 @@ func toPlainServiceSpec(in *shoalv1.ServiceSpec) spec.ServiceSpec {
 		Attach:           in.GetAttach(),
 		OnMissingVolume:  in.GetOnMissingVolume(),
 		Egress:           in.GetEgress(),
+		StableAddresses:  in.GetStableAddresses(),
 	}
 }
 

@@ -695,6 +695,7 @@ func (s *service) CheckEndpoints(_ context.Context, req *connect.Request[shoalv1
 	var eps []spec.Endpoint
 	for _, c := range req.Msg.Claims {
 		e := spec.Endpoint{Node: c.GetNode(), Task: c.GetTask(), TaskName: c.GetTaskName(), Service: c.GetService(), Network: c.GetNetwork(), Aliases: c.GetAliases()}
+		e.Tenure = c.GetTenure()
 		var err error
 		if e.Addrs, err = api.Addrs("address", c.GetAddrs()); err != nil {
 			return nil, invalid(fmt.Errorf("endpoint of task %s: %w", e.Task, err))

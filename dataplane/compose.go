@@ -35,6 +35,7 @@ type inputs struct {
 	managers *managers
 	heard    *heard
 	leavers  *leavers // nil: nothing is remembered
+	tenures  *tenures // nil: nothing is remembered
 }
 
 // managers caches the parts of a View that depend on the assignment only.
@@ -201,6 +202,7 @@ func compose(in inputs) *spec.View {
 			v.Sandboxes = append(v.Sandboxes, s)
 		}
 	}
+	cmp.Or(in.tenures, &tenures{}).settle(v)
 	v.SortHere()
 	if left.keep(v) {
 		return compose(in) // without a network that was kept

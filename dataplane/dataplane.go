@@ -85,7 +85,8 @@ type Sources interface {
 	Check(v *spec.View)
 	// Names updates the DNS names from a View and the cluster's nodes.
 	Names(v *spec.View, nodes []spec.Node)
-	// Gone gets the virtual IPs that were removed, by network ID.
+	// Gone gets the addresses whose connections are over, by network ID: virtual IPs that were
+	// removed, and stable addresses that were taken from a lost task.
 	Gone(ctx context.Context, vips map[string][]netip.Addr)
 }
 
@@ -140,6 +141,7 @@ type made struct {
 	managers    managers
 	heard       heard
 	leavers     leavers
+	tenures     tenures
 	sockets     map[string]socketServers // by network
 	egresses    egresses
 	view, shown *spec.View // nil: none yet
@@ -257,6 +259,7 @@ func (d *Dataplane) Run(ctx context.Context, g Gossip) {
 			}
 		}
 		gone.add(d.compose())
+		gone.add(d.made.tenures.takeMoved())
 	}
 }
 
@@ -325,7 +328,7 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 		self:     d.cfg.Self, instance: d.cfg.Instance, underlay: here.Underlay, encryption: here.Encryption, encryptAll: here.EncryptAll, own: here.Agent, assigned: assigned, gossip: snap,
 		sandboxes: here.Sandboxes, adopted: here.Adopted, first: !d.waited.Load(), refused: src.Claims(),
 		standIn: standIns, verdicts: verdicts, managers: &d.made.managers, heard: &d.made.heard,
-		leavers: &d.made.leavers,
+		leavers: &d.made.leavers, tenures: &d.made.tenures,
 	})
 	if v.Complete {
 		d.waited.Store(true) // don't wait for nodes that join later

@@ -114,7 +114,10 @@ func (z *Zone) find(a *Asker, name string, buf []target) (targets []target, exis
 			exists = exists || ok
 		}
 	}
-	return nil, exists
+	if exists {
+		return nil, true
+	}
+	return z.members(a, name, buf) // last, so that it takes no other name's meaning
 }
 
 // onNode is on for NAME.NODE.

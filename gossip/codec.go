@@ -172,6 +172,9 @@ func appendContent(b []byte, ep spec.Endpoint, gone bool) []byte {
 	for _, a := range ep.Aliases {
 		b = appendString(b, a)
 	}
+	if ep.Tenure != 0 {
+		b = binary.AppendUvarint(b, ep.Tenure)
+	}
 	return b
 }
 
@@ -470,6 +473,9 @@ func (r *reader) content(gone bool) (ep spec.Endpoint) {
 		for i := range ep.Aliases {
 			ep.Aliases[i] = r.string(maxString)
 		}
+	}
+	if len(r.b) > 0 {
+		ep.Tenure = r.uvarint()
 	}
 	return ep
 }

@@ -171,6 +171,8 @@ func (s ServiceSpec) ValidateCanary() error {
 	switch {
 	case s.Task.SingleWriter:
 		return errors.New("it is a single writer, which never runs beside another version: update it without a canary")
+	case s.AsksStableAddresses():
+		return errors.New("it has stable addresses, and two versions of a slot can't share one: update it without a canary")
 	case s.Task.WritesNode():
 		return errors.New("it writes to a volume or bind mount, and two versions could corrupt the data: " +
 			"update it without a canary, or mount read-only")

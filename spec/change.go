@@ -152,6 +152,7 @@ func (s *Sandbox) equal(o *Sandbox) bool {
 		s.Stopping == o.Stopping && s.Yielded == o.Yielded &&
 		slices.Equal(s.Ports, o.Ports) && equal(s.Attachments, o.Attachments, func(a, b *Attachment) bool {
 		return a.Network == b.Network && a.Iface == b.Iface && a.Joined == b.Joined && a.Leaving == b.Leaving && a.Fixed == b.Fixed && a.MAC == b.MAC && a.Service == b.Service &&
+			a.Tenure == b.Tenure &&
 			slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Aliases, b.Aliases) && slices.Equal(a.Links, b.Links)
 	})
 }

@@ -179,6 +179,11 @@ type NetworkAttachment struct {
 	// Of tasks only: the interface's name in the task and its MAC address; empty: chosen.
 	Iface string `json:"iface,omitempty" level:"6"`
 	MAC   string `json:"mac,omitempty" level:"6"`
+	// ReplicaAddrs are the addresses that a service chooses for its only replica, at most one of each family.
+	ReplicaAddrs []netip.Addr `json:"replica_addrs,omitempty" level:"18"`
+	// Spare are addresses that other services are about to choose. The network then gives them out last. They are part
+	// of a request, and not of the stored spec.
+	Spare []netip.Addr `json:"spare,omitempty" level:"18"`
 }
 
 // ServiceSpec is what the user asked for.
@@ -238,6 +243,9 @@ type ServiceSpec struct {
 	// Egress is the name of the floating address that the tasks' connections to the outside come from; empty: they come
 	// from their node's address.
 	Egress string `json:"egress,omitempty" level:"11"`
+	// StableAddresses is StableOn if each slot keeps its addresses for as long as it exists, and StableOff if not.
+	// Empty: see [Service.StableByDefault].
+	StableAddresses string `json:"stable_addresses,omitempty" level:"18"`
 }
 
 // MaxDocker is the most bytes of [ServiceSpec.Docker].
@@ -327,6 +335,7 @@ func cloneAttachments(in []NetworkAttachment) []NetworkAttachment {
 	out := slices.Clone(in)
 	for i := range out {
 		out[i].Aliases, out[i].Addrs = slices.Clone(out[i].Aliases), slices.Clone(out[i].Addrs)
+		out[i].ReplicaAddrs, out[i].Spare = slices.Clone(out[i].ReplicaAddrs), slices.Clone(out[i].Spare)
 	}
 	return out
 }
@@ -349,7 +358,8 @@ func (s ServiceSpec) Validate() error {
 	if (s.ListenTimeout < 0 && s.ListenTimeout != NoListenTimeout) || s.ListenTimeout%time.Millisecond != 0 {
 		return fmt.Errorf("service %s: listen timeout %s: use a whole number of milliseconds, like 90s", s.Name, s.ListenTimeout)
 	}
-	if err := cmp.Or(s.validateBalance(), s.validateOnMissingVolume(), s.validateSingleWriter()); err != nil {
+	if err := cmp.Or(s.validateBalance(), s.validateOnMissingVolume(), s.validateSingleWriter(),
+		s.validateStableAddresses()); err != nil {
 		return fmt.Errorf("service %s: %w", s.Name, err)
 	}
 	if len(s.Docker) > MaxDocker {
@@ -575,6 +585,12 @@ type Service struct {
 	Updated int64 `json:"updated,omitempty" level:"10"`
 	// Names is kept by the managers.
 	Names NameScope `json:"names,omitzero" level:"16"`
+	// Stable is set while the slots keep their addresses, by the spec or by default. SlotAddrs has these addresses, by
+	// slot and network. Nodes are not told of them.
+	Stable    bool        `json:"stable,omitempty" level:"18"`
+	SlotAddrs []SlotAddrs `json:"slot_addrs,omitempty" level:"18"`
+	// StableByDefault is set if the service was created with a volume for each slot, when all nodes knew stable addresses.
+	StableByDefault bool `json:"stable_by_default,omitempty" level:"18"`
 }
 
 // Ingresses returns Ingress and MoreIngress, or nothing if the service has no Ingress.
@@ -606,6 +622,10 @@ func (s Service) Clone() Service {
 	s.VIPs, s.Ports = slices.Clone(s.VIPs), slices.Clone(s.Ports)
 	for i := range s.VIPs {
 		s.VIPs[i].Addrs = slices.Clone(s.VIPs[i].Addrs)
+	}
+	s.SlotAddrs = slices.Clone(s.SlotAddrs)
+	for i := range s.SlotAddrs {
+		s.SlotAddrs[i].Addrs = slices.Clone(s.SlotAddrs[i].Addrs)
 	}
 	return s
 }

@@ -152,6 +152,8 @@ type Attachment struct {
 	Service string `json:"service,omitempty" level:"7"`
 	// Links are like those of [TaskSpec], and were given when the task was connected.
 	Links []string `json:"links,omitempty" level:"10"`
+	// Tenure is the Raft index at which the task got its slot's stable addresses; 0: it had them first, or has none.
+	Tenure uint64 `json:"tenure,omitempty" level:"18"`
 }
 
 // Task is one run of a program on one node: a replica of a service, or on its

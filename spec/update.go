@@ -59,7 +59,7 @@ func (s ServiceSpec) RollbackPolicy() UpdateConfig {
 }
 
 func (s ServiceSpec) ordered(p UpdateConfig) UpdateConfig {
-	if s.Task.SingleWriter || !p.Overlap && s.Task.WritesNode() {
+	if s.Task.SingleWriter || s.AsksStableAddresses() || !p.Overlap && s.Task.WritesNode() {
 		p.Order = StopFirst
 	}
 	return p

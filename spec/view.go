@@ -103,7 +103,9 @@ type Endpoint struct {
 	Addrs    []netip.Addr  `json:"addrs"`
 	Aliases  []string      `json:"aliases,omitempty"`
 	State    EndpointState `json:"state"`
-	Node     string        `json:"-"` // set by the reader, from whose record it is
+	// Tenure is that of the [Attachment]. Of a service's endpoints with one address, only the highest counts.
+	Tenure uint64 `json:"tenure,omitempty"`
+	Node   string `json:"-"` // set by the reader, from whose record it is
 }
 
 // Key identifies an endpoint within the cluster.
@@ -114,7 +116,7 @@ func (e Endpoint) Equal(o Endpoint) bool { return e.State == o.State && e.equalB
 
 func (e *Endpoint) equalButState(o *Endpoint) bool {
 	return e.Task == o.Task && e.TaskName == o.TaskName && e.Hostname == o.Hostname && e.Service == o.Service &&
-		e.Slot == o.Slot && e.Network == o.Network && e.Node == o.Node &&
+		e.Slot == o.Slot && e.Network == o.Network && e.Node == o.Node && e.Tenure == o.Tenure &&
 		slices.Equal(e.Addrs, o.Addrs) && slices.Equal(e.Aliases, o.Aliases)
 }
 

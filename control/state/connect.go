@@ -19,6 +19,9 @@ func (s *State) attach(t *task, a spec.NetworkAttachment, u *undo) (spec.Attachm
 	if !w.Wired() {
 		return out, nil
 	}
+	if out.Addrs = s.slotAddrs().lend(s.services[t.Service], t, w.ID); out.Addrs != nil {
+		return out, nil
+	}
 	addrs, err := w.allocate(a.Addrs, t.holder(), u)
 	if err != nil {
 		return out, err
@@ -94,7 +97,7 @@ func (s *State) unwire(t *task) {
 		if a.Leaving != 0 && a.Leaving <= t.Status.Wired {
 			s.release(a.Network, a.Addrs, t.holder())
 			if w := s.networks[a.Network]; w != nil && s.rules >= LevelPaths {
-				w.rest(a.Addrs, t.seq)
+				w.rest(s.services[t.Service].unkept(t, a), t.seq)
 			}
 			continue
 		}

@@ -70,7 +70,11 @@ func (s *State) taskRules(constraints []string, nets []spec.NetworkAttachment, i
 
 // rulesOf are those of a service's tasks.
 func (s *State) rulesOf(v *service) []rule {
-	rules := s.taskRules(v.Spec.Constraints, v.Spec.Networks, v.Spec.Task.Image, s.specLevel(v.Spec))
+	level := s.specLevel(v.Spec)
+	if v.Stable {
+		level = max(level, spec.LevelStableAddresses)
+	}
+	rules := s.taskRules(v.Spec.Constraints, v.Spec.Networks, v.Spec.Task.Image, level)
 	for _, name := range v.Spec.Task.VolumePlugins() {
 		// A plugin that restarts leaves its volumes mounted.
 		rules = append(rules, rule{name: "volume plugin " + name, mend: "start the plugin on a node", lapses: true,
@@ -87,7 +91,7 @@ func (s *State) specLevel(sp spec.ServiceSpec) int {
 	// These only the managers look at.
 	sp.Update, sp.Rollback, sp.ForceUpdate, sp.Constraints, sp.Platforms, sp.Docker = nil, nil, 0, nil, nil, ""
 	sp.Mode, sp.Spread, sp.MaxPerNode, sp.RestartCondition, sp.RestartWindow, sp.MaxConcurrent = "", nil, 0, "", 0, 0
-	sp.OnMissingVolume = ""
+	sp.OnMissingVolume, sp.StableAddresses = "", ""
 	level, _ := NeedOf(sp)
 	if s.level >= 5 && sp.Task.MountTemplates() {
 		level = max(level, 5) // older nodes take templates of bind mounts as they are

@@ -247,6 +247,12 @@ func everyKind(c *cluster) {
 		private := []Private{{Name: spec.PrivateName{Network: "nosuch", Name: "pool"}}}
 		c.must(Command{UpdateService: &UpdateService{Ref: "pool", Rebalance: true}}.Hiding(private))
 	}
+	if c.level >= 18 {
+		members := svcSpec("members", 2)
+		stable(&members)
+		c.service(members)
+		c.settle()
+	}
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {

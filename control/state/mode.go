@@ -65,8 +65,14 @@ func (replicated) shrink(p *planner, sv *servicePlan) {
 
 func (replicated) missing(p *planner, sv *servicePlan) bool { return len(p.slots) < sv.v.Spec.Replicas }
 
-// grow gives new slots the lowest free numbers.
+// grow gives new slots the lowest free numbers. Slots that still have their addresses come first, in a plan of their own.
 func (replicated) grow(p *planner, sv *servicePlan) {
+	if empty := sv.v.emptySlots(); len(empty) > 0 && len(p.slots) < sv.v.Spec.Replicas {
+		for _, slot := range empty[:min(len(empty), sv.v.Spec.Replicas-len(p.slots), maxOps)] {
+			p.create(sv, slot, 0, 0, nil)
+		}
+		return
+	}
 	slot, at := 1, 0
 	for k := len(p.slots); k < sv.v.Spec.Replicas && !p.full(); k++ {
 		for at < len(p.slots) && p.slots[at].slot == slot {

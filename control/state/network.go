@@ -365,10 +365,11 @@ func (s *State) resolve(in []spec.NetworkAttachment) ([]spec.NetworkAttachment, 
 		if a.Iface != "" && slices.ContainsFunc(out, func(o spec.NetworkAttachment) bool { return o.Iface == a.Iface }) {
 			return nil, failf(ErrInvalid, "network %s: interface %s is given twice", n.Name, a.Iface)
 		}
-		if !n.Wired() && (len(in) > 1 || len(a.Aliases)+len(a.Addrs) > 0) {
+		if !n.Wired() && (len(in) > 1 || len(a.Aliases)+len(a.Addrs)+len(a.ReplicaAddrs) > 0) {
 			return nil, failf(ErrInvalid, "network %s can't be combined with other networks, aliases or addresses", n.Name)
 		}
-		out = append(out, spec.NetworkAttachment{Network: n.ID, Aliases: slices.Clone(a.Aliases), Addrs: slices.Clone(a.Addrs), Iface: a.Iface, MAC: a.MAC})
+		out = append(out, spec.NetworkAttachment{Network: n.ID, Aliases: slices.Clone(a.Aliases), Addrs: slices.Clone(a.Addrs), Iface: a.Iface, MAC: a.MAC,
+			ReplicaAddrs: slices.Clone(a.ReplicaAddrs)})
 	}
 	return out, nil
 }

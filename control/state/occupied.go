@@ -14,7 +14,7 @@ import (
 // occupied tells whether a task other than but keeps a slot of a service from having
 // another one now. Always false for services that are updated start-first.
 func (s *State) occupied(v *service, slot int, but *task) bool {
-	if s.writers.wait(v, slot, but, s.removed).Code != "" {
+	if s.writers.wait(v, slot, but, s.removed).Code != "" || s.slotAddrs().busy(v, slot) {
 		return true
 	}
 	if policy(v).Order != spec.StopFirst {

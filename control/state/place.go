@@ -12,7 +12,7 @@ import (
 // find picks a node for one more task of a service, for a slot, and counts it there.
 // Without one it returns -1 and why.
 func (p *planner) find(sv *servicePlan, slot int) (int, spec.Cause) {
-	if r := p.addressless(sv.v); r != nil {
+	if r := p.addressless(sv.v, slot); r != nil {
 		return -1, cause.Failure(r)
 	}
 	i, why := p.pickFor(sv, slot)
@@ -21,7 +21,9 @@ func (p *planner) find(sv *servicePlan, slot int) (int, spec.Cause) {
 	}
 	p.noteClaims(sv, slot, i)
 	for _, a := range sv.v.Spec.Networks {
-		p.room[a.Network].free--
+		if sv.v.keptFor(slot, a.Network) == nil {
+			p.room[a.Network].free--
+		}
 	}
 	sv.counts[i]++
 	p.total[i]++
@@ -46,9 +48,12 @@ func (p *planner) promise(sv *servicePlan, i int) {
 }
 
 // addressless tells why a network of the service has no address for another
-// task; nil if all have.
-func (p *planner) addressless(v *service) error {
+// task of a slot; nil if all have.
+func (p *planner) addressless(v *service, slot int) error {
 	for _, a := range v.Spec.Networks {
+		if v.keptFor(slot, a.Network) != nil {
+			continue
+		}
 		r := p.room[a.Network]
 		if r == nil {
 			r = &room{}

@@ -49,6 +49,9 @@ func TestRandomCommands(t *testing.T) {
 					b[3] += byte(rapid.IntRange(0, 17).Draw(t, "host"))
 					a.Addrs = []netip.Addr{netip.AddrFrom4(b)}
 				}
+				if len(a.Addrs) > 0 && rapid.Bool().Draw(t, "chosen") {
+					a.Addrs, a.ReplicaAddrs, a.Spare = nil, a.Addrs, []netip.Addr{a.Addrs[0].Next()}
+				}
 				if rapid.IntRange(0, 5).Draw(t, "alias") == 5 {
 					a.Aliases = []string{"db"}
 				}
@@ -62,6 +65,10 @@ func TestRandomCommands(t *testing.T) {
 		draw := func(t *rapid.T) spec.ServiceSpec {
 			sp := svcSpec(rapid.SampledFrom([]string{"web", "db", "api"}).Draw(t, "name"), rapid.IntRange(0, 6).Draw(t, "replicas"))
 			sp.Networks = attach(t)
+			sp.StableAddresses = rapid.SampledFrom([]string{"", spec.StableOn}).Draw(t, "stable")
+			if sp.AsksStableAddresses() && sp.StableAddresses == "" {
+				sp.Replicas = min(sp.Replicas, 1)
+			}
 			sp.EndpointMode = rapid.SampledFrom([]string{"", "vip", "dnsrr"}).Draw(t, "mode")
 			sp.RestartMax = rapid.SampledFrom([]int{0, 0, 0, 1, 2}).Draw(t, "max")
 			switch rapid.IntRange(0, 30).Draw(t, "odd") {

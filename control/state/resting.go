@@ -21,10 +21,43 @@ type resting struct {
 	Remembered []netip.Addr `json:"remembered,omitempty" level:"15"`
 	// Known is the number of the newest task that a node which is down may know; 0: none is down.
 	Known uint64 `json:"known,omitempty" level:"15"`
+	// Spare are about to be chosen by services.
+	Spare []netip.Addr `json:"spare,omitempty" level:"18"`
 }
 
 // IsZero leaves it out of snapshots while it is empty.
-func (r resting) IsZero() bool { return len(r.Recent)+len(r.Remembered) == 0 && r.Known == 0 }
+func (r resting) IsZero() bool { return len(r.all()) == 0 && r.Known == 0 }
+
+// all returns the addresses in the order in which they are given out.
+func (r resting) all() []netip.Addr { return slices.Concat(r.Recent, r.Remembered, r.Spare) }
+
+// maxSpare bounds resting.Spare, which keeps the newest.
+const maxSpare = 1024
+
+// spare has the free addresses rest that a request names, so that a deploy's earlier services leave them to its later
+// ones.
+func spare(find func(ref string) (*network, error), as []spec.NetworkAttachment, u *undo) {
+	for _, a := range as {
+		if len(a.Spare) == 0 {
+			continue
+		}
+		n, err := find(a.Network)
+		if err != nil {
+			continue // the command is refused for that
+		}
+		was := n.resting.Spare
+		u.add(func() { n.resting.Spare = was })
+		list := slices.Clone(was)
+		for _, x := range a.Spare[:min(len(a.Spare), maxSpare)] {
+			for _, sp := range n.spaces {
+				if _, taken := sp.Holder(x); !taken && sp.Subnet().Contains(x) && !slices.Contains(list, x) {
+					list = append(list, x)
+				}
+			}
+		}
+		n.resting.Spare = list[max(0, len(list)-maxSpare):]
+	}
+}
 
 // rest notes that the task with a number has given addresses back.
 func (n *network) rest(addrs []netip.Addr, seq uint64) {
@@ -39,7 +72,7 @@ func (n *network) rest(addrs []netip.Addr, seq uint64) {
 
 // hostLeft notes that a node with tasks on the network is down. seq is the number of the cluster's newest task.
 func (n *network) hostLeft(seq uint64) {
-	n.resting = resting{Remembered: slices.Concat(n.resting.Remembered, n.resting.Recent), Known: seq}
+	n.resting = resting{Remembered: slices.Concat(n.resting.Remembered, n.resting.Recent), Known: seq, Spare: n.resting.Spare}
 }
 
 // hostReturned ends the rest of the remembered addresses, unless another host than back is down.
@@ -54,7 +87,7 @@ func (n *network) hostReturned(back *node) {
 
 // wake ends the rest of an address that was given out.
 func (n *network) wake(a netip.Addr, u *undo) {
-	for _, list := range []*[]netip.Addr{&n.resting.Recent, &n.resting.Remembered} {
+	for _, list := range []*[]netip.Addr{&n.resting.Recent, &n.resting.Remembered, &n.resting.Spare} {
 		if i, was := slices.Index(*list, a), *list; i >= 0 {
 			*list = slices.Concat(was[:i], was[i+1:])
 			u.add(func() { *list = was })
@@ -68,9 +101,10 @@ func (n *network) nextRested(is4 bool, holder string, u *undo) (netip.Addr, erro
 	var passed []netip.Addr
 	var rests map[netip.Addr]bool
 	a, err := n.next(is4, holder, u)
-	if err == nil && (slices.Contains(n.resting.Recent, a) || slices.Contains(n.resting.Remembered, a)) {
+	if err == nil && (slices.Contains(n.resting.Recent, a) || slices.Contains(n.resting.Remembered, a) ||
+		slices.Contains(n.resting.Spare, a)) {
 		rests = map[netip.Addr]bool{}
-		for _, r := range slices.Concat(n.resting.Recent, n.resting.Remembered) {
+		for _, r := range n.resting.all() {
 			rests[r] = true
 		}
 	}
@@ -82,7 +116,7 @@ func (n *network) nextRested(is4 bool, holder string, u *undo) (netip.Addr, erro
 		for _, r := range passed {
 			rests[r] = true
 		}
-		order := slices.Concat(n.resting.Recent, n.resting.Remembered)
+		order := n.resting.all()
 		a, err = order[slices.IndexFunc(order, func(r netip.Addr) bool { return rests[r] })], nil
 		n.wake(a, u)
 	}

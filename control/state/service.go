@@ -49,6 +49,11 @@ func (s *State) createService(c *CreateService) Result {
 	}
 	v := &service{Service: spec.Service{ID: c.ID, Spec: sp, Version: s.index, Created: c.Created}, rev: s.index}
 	var u undo
+	spare(s.network, c.Spec.Networks, &u)
+	if err := s.slotAddrs().prepare(v, sp, &u); err != nil {
+		u.run()
+		return Result{Err: err}
+	}
 	if v.VIPs, err = s.vips(v.Service, sp, &u); err != nil {
 		u.run()
 		return Result{Err: err}
@@ -59,6 +64,8 @@ func (s *State) createService(c *CreateService) Result {
 		return Result{Err: err}
 	}
 	s.services[v.ID] = v
+	s.slotAddrs().begin(v, s.rules)
+	s.slotAddrs().follow(v)
 	nameScopes{s}.follow(v, spec.ServiceSpec{})
 	s.renew(v)
 	s.nameService(v)
@@ -219,7 +226,10 @@ func (s *State) updateService(c *UpdateService) Result {
 		return Result{Err: failf(ErrInvalid, "service %s: the mode of a service can't be changed: create another", v.Spec.Name)}
 	}
 	before := v.Service
+	var u undo
+	spare(s.network, next.Networks, &u)
 	if err := (routeMoves{&s.routing, s}).update(v, next, c); err != nil {
+		u.run()
 		return Result{Err: err}
 	}
 	if c.Rollback && s.rules >= 2 {
@@ -246,6 +256,10 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 		}
 	}
 	var u undo
+	if err := s.slotAddrs().prepare(v, sp, &u); err != nil {
+		u.run()
+		return err
+	}
 	vips, err := s.vips(v.Service, sp, &u)
 	if err != nil {
 		u.run()
@@ -272,6 +286,9 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	s.touch(v.Spec.Networks)
 	s.touch(sp.Networks)
 	v.Spec, v.VIPs = sp, vips
+	if s.slotAddrs().follow(v) {
+		v.rev = s.index
+	}
 	nameScopes{s}.follow(v, old)
 	v.forgetCanary()
 	if s.rules >= spec.LevelContainers {
@@ -326,6 +343,7 @@ func (s *State) removeService(c *RemoveService) Result {
 	}
 	out := v.Service
 	v.removed = true
+	s.slotAddrs().follow(v)
 	s.renew(v)
 	s.unnameService(v)
 	s.removed[v.ID] = v

@@ -550,6 +550,7 @@ func (c *cluster) dump() string {
 func checkInvariants(t tb, s *State) {
 	t.Helper()
 	checkCanaries(t, s)
+	checkSlotAddrs(t, s)
 	owner := map[string]string{} // network/address → holder
 	count := map[string]int{}
 	give := func(network string, a netip.Addr, holder string) {
@@ -581,6 +582,11 @@ func checkInvariants(t tb, s *State) {
 		for _, a := range v.VIPs {
 			for _, ip := range a.Addrs {
 				give(a.Network, ip, v.holder())
+			}
+		}
+		for _, k := range v.SlotAddrs {
+			for _, ip := range k.Addrs {
+				give(k.Network, ip, v.slotHolder(k.Slot))
 			}
 		}
 		if v.removed {
@@ -658,7 +664,7 @@ func checkInvariants(t tb, s *State) {
 				if len(a.Addrs) == 0 && a.Iface != "" {
 					t.Fatalf("task %s has no address on %s", id, a.Network)
 				}
-				for _, ip := range a.Addrs {
+				for _, ip := range s.services[x.Service].unkept(x, a) {
 					give(a.Network, ip, x.holder())
 				}
 			}

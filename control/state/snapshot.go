@@ -251,6 +251,9 @@ func restore(b []byte) (*State, error) {
 				return nil, err
 			}
 		}
+		if err := s.slotAddrs().restore(v); err != nil {
+			return nil, err
+		}
 		s.services[v.ID] = v
 		s.indexService(v)
 		if v.removed {
@@ -296,7 +299,7 @@ func restore(b []byte) (*State, error) {
 				return nil, fmt.Errorf("task %s is on node %s, which does not exist", t.Name, t.Node)
 			}
 			for _, a := range t.Attachments {
-				if err := s.retake(a.Network, a.Addrs, t.holder()); err != nil {
+				if err := s.retake(a.Network, s.services[t.Service].unkept(t, a), t.holder()); err != nil {
 					return nil, err
 				}
 			}

@@ -107,6 +107,7 @@ func (s *State) assign(t *task, n *node, asked []spec.NetworkAttachment) error {
 	}
 	t.Attachments = as
 	t.Node = n.ID
+	s.slotAddrs().assigned(s.services[t.Service], t)
 	s.volumes.claim(t)
 	s.writers.begin(t, n)
 	return nil
@@ -127,6 +128,9 @@ func (s *State) createTask(c *CreateTask) Result {
 	}
 	if c.Spec.SingleWriter || c.Spec.WriterLease != 0 {
 		return Result{Err: failf(ErrInvalid, "task %s: nothing replaces a single task, so single-writer is for services", c.Name)}
+	}
+	if slices.ContainsFunc(c.Networks, func(a spec.NetworkAttachment) bool { return len(a.ReplicaAddrs)+len(a.Spare) > 0 }) {
+		return Result{Err: failf(ErrInvalid, "task %s: replica_addrs and spare are for services: use addrs", c.Name)}
 	}
 	if h := c.Spec.Hostname; h != "" { // of services only it may be a template
 		if err := spec.ValidateHostname(h); err != nil {
@@ -380,7 +384,7 @@ func (s *State) free(t *task) {
 		for _, a := range t.Attachments {
 			s.release(a.Network, a.Addrs, t.holder())
 			if w := s.networks[a.Network]; w != nil && s.rules >= LevelPaths {
-				w.rest(a.Addrs, t.seq)
+				w.rest(s.services[t.Service].unkept(t, a), t.seq)
 			}
 		}
 	}
@@ -457,7 +461,7 @@ func (s *State) Gave(e spec.Endpoint) bool {
 	}
 	return slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool {
 		return a.Network == e.Network && cmp.Or(t.Service, a.Service) == e.Service && (len(e.Addrs) > 0) == (len(a.Addrs) > 0) &&
-			subset(e.Addrs, a.Addrs) && subset(e.Aliases, a.Aliases)
+			subset(e.Addrs, a.Addrs) && subset(e.Aliases, a.Aliases) && (e.Tenure == 0 || e.Tenure == a.Tenure)
 	})
 }
 

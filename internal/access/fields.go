@@ -41,7 +41,7 @@ var specFields = map[protoreflect.Name]map[Field]string{
 		{Free, Discovery}:    "replicas endpoint_mode task mode max_concurrent",
 		{Free, Viewable}: "constraints restart_delay_ms restart_max listen_timeout_ms update rollback force_update " +
 			"spread max_per_node restart_condition restart_window_ms platforms allow_from allow_to balance " +
-			"on_missing_volume",
+			"on_missing_volume stable_addresses",
 		{Free, Private}: "docker",
 	},
 	"TaskSpec": {
@@ -66,7 +66,7 @@ var specFields = map[protoreflect.Name]map[Field]string{
 	},
 	"NetworkAttachment": {
 		{Checked, Discovery}: "network aliases",
-		{Free, Discovery}:    "addrs",
+		{Free, Discovery}:    "addrs replica_addrs spare",
 		{Admin, Viewable}:    "iface mac",
 	},
 	"Port": {{Checked, Discovery}: "published addr floating", {Free, Discovery}: "target protocol mode nat"},

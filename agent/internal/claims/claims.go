@@ -217,7 +217,8 @@ func (c *claims) release(k claimKey, x *claim) {
 
 // sameClaim tells whether two endpoints say the same of what the managers gave.
 func sameClaim(a, b spec.Endpoint) bool {
-	return a.TaskName == b.TaskName && a.Service == b.Service && slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Aliases, b.Aliases)
+	return a.Tenure == b.Tenure &&
+		a.TaskName == b.TaskName && a.Service == b.Service && slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Aliases, b.Aliases)
 }
 
 // begin and end are before and after a View is made.

@@ -112,6 +112,7 @@ func (v *Verifier) askClaims(ctx context.Context, eps []spec.Endpoint) (no map[u
 	req := &shoalv1.CheckEndpointsRequest{Node: v.cfg.Node}
 	for _, e := range eps {
 		x := &shoalv1.CheckEndpointsRequest_Claim{Node: e.Node, Task: e.Task, TaskName: e.TaskName, Service: e.Service, Network: e.Network, Aliases: e.Aliases}
+		x.Tenure = e.Tenure
 		for _, a := range e.Addrs {
 			x.Addrs = append(x.Addrs, a.String())
 		}

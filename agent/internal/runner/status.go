@@ -77,7 +77,8 @@ func (m *Tasks) Endpoints() []spec.Endpoint {
 				state = spec.EndpointDraining
 			}
 			out = append(out, spec.Endpoint{Task: r.id, TaskName: r.task.Name, Hostname: hostname(r.task),
-				Service: cmp.Or(r.task.Service, a.Service), Slot: r.task.Slot, Network: a.Network, Addrs: a.Addrs, Aliases: a.Aliases, State: state})
+				Service: cmp.Or(r.task.Service, a.Service), Slot: r.task.Slot, Network: a.Network, Addrs: a.Addrs, Aliases: a.Aliases, State: state,
+				Tenure: a.Tenure})
 		}
 	}
 	slices.SortFunc(out, func(a, b spec.Endpoint) int {

@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267, 0}
 }
 
 type Network struct {
@@ -501,8 +501,10 @@ type NetworkAttachment struct {
 	Network       string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"` // ID or name in requests, ID in answers
 	Aliases       []string               `protobuf:"bytes,2,rep,name=aliases,proto3" json:"aliases,omitempty"`
 	Addrs         []string               `protobuf:"bytes,3,rep,name=addrs,proto3" json:"addrs,omitempty"`
-	Iface         string                 `protobuf:"bytes,4,opt,name=iface,proto3" json:"iface,omitempty"` // of tasks: its name in the task; empty: chosen
-	Mac           string                 `protobuf:"bytes,5,opt,name=mac,proto3" json:"mac,omitempty"`     // of tasks; empty: chosen
+	Iface         string                 `protobuf:"bytes,4,opt,name=iface,proto3" json:"iface,omitempty"`                                   // of tasks: its name in the task; empty: chosen
+	Mac           string                 `protobuf:"bytes,5,opt,name=mac,proto3" json:"mac,omitempty"`                                       // of tasks; empty: chosen
+	ReplicaAddrs  []string               `protobuf:"bytes,6,rep,name=replica_addrs,json=replicaAddrs,proto3" json:"replica_addrs,omitempty"` // of services: the addresses of the only replica
+	Spare         []string               `protobuf:"bytes,7,rep,name=spare,proto3" json:"spare,omitempty"`                                   // of services, in requests: addresses that other services are about to choose
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -570,6 +572,20 @@ func (x *NetworkAttachment) GetMac() string {
 		return x.Mac
 	}
 	return ""
+}
+
+func (x *NetworkAttachment) GetReplicaAddrs() []string {
+	if x != nil {
+		return x.ReplicaAddrs
+	}
+	return nil
+}
+
+func (x *NetworkAttachment) GetSpare() []string {
+	if x != nil {
+		return x.Spare
+	}
+	return nil
 }
 
 // Owner is who has a task's network namespace (spec.Owner).
@@ -1881,6 +1897,7 @@ type ServiceSpec struct {
 	Attach           []string               `protobuf:"bytes,31,rep,name=attach,proto3" json:"attach,omitempty"`                                             // label=KEY[=VALUE]: it runs nothing, and attached containers that match all are its backends
 	OnMissingVolume  string                 `protobuf:"bytes,32,opt,name=on_missing_volume,json=onMissingVolume,proto3" json:"on_missing_volume,omitempty"`  // wait or empty: what a replica does if the node with its volume can't take it
 	Egress           string                 `protobuf:"bytes,70,opt,name=egress,proto3" json:"egress,omitempty"`                                             // name of the floating address that its connections to the outside come from
+	StableAddresses  string                 `protobuf:"bytes,100,opt,name=stable_addresses,json=stableAddresses,proto3" json:"stable_addresses,omitempty"`   // on or off: whether each slot keeps its addresses; empty: the default
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -2118,6 +2135,74 @@ func (x *ServiceSpec) GetEgress() string {
 	return ""
 }
 
+func (x *ServiceSpec) GetStableAddresses() string {
+	if x != nil {
+		return x.StableAddresses
+	}
+	return ""
+}
+
+// SlotAddrs are the addresses that a slot keeps on one network (spec.SlotAddrs).
+type SlotAddrs struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Slot          int32                  `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`      // 0: the spec chooses them for the only replica
+	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"` // ID
+	Addrs         []string               `protobuf:"bytes,3,rep,name=addrs,proto3" json:"addrs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlotAddrs) Reset() {
+	*x = SlotAddrs{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlotAddrs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlotAddrs) ProtoMessage() {}
+
+func (x *SlotAddrs) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlotAddrs.ProtoReflect.Descriptor instead.
+func (*SlotAddrs) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *SlotAddrs) GetSlot() int32 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
+func (x *SlotAddrs) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *SlotAddrs) GetAddrs() []string {
+	if x != nil {
+		return x.Addrs
+	}
+	return nil
+}
+
 // Route sends the HTTP requests for a host and a path to a port of a service (spec.Route).
 type Route struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2135,7 +2220,7 @@ type Route struct {
 
 func (x *Route) Reset() {
 	*x = Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[17]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2147,7 +2232,7 @@ func (x *Route) String() string {
 func (*Route) ProtoMessage() {}
 
 func (x *Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[17]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2160,7 +2245,7 @@ func (x *Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Route.ProtoReflect.Descriptor instead.
 func (*Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{17}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Route) GetHost() string {
@@ -2232,7 +2317,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[18]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2329,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[18]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2342,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{18}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Proxy) GetConstraints() []string {
@@ -2306,7 +2391,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[19]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2403,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[19]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2416,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{19}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Issuer) GetDirectory() string {
@@ -2410,7 +2495,7 @@ type RouteInfo struct {
 
 func (x *RouteInfo) Reset() {
 	*x = RouteInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[20]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2422,7 +2507,7 @@ func (x *RouteInfo) String() string {
 func (*RouteInfo) ProtoMessage() {}
 
 func (x *RouteInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[20]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2435,7 +2520,7 @@ func (x *RouteInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteInfo.ProtoReflect.Descriptor instead.
 func (*RouteInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{20}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RouteInfo) GetRoute() *Route {
@@ -2487,7 +2572,7 @@ type CertificateInfo struct {
 
 func (x *CertificateInfo) Reset() {
 	*x = CertificateInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2584,7 @@ func (x *CertificateInfo) String() string {
 func (*CertificateInfo) ProtoMessage() {}
 
 func (x *CertificateInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2597,7 @@ func (x *CertificateInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateInfo.ProtoReflect.Descriptor instead.
 func (*CertificateInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{21}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CertificateInfo) GetState() string {
@@ -2610,7 +2695,7 @@ type ListRoutesRequest struct {
 
 func (x *ListRoutesRequest) Reset() {
 	*x = ListRoutesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2707,7 @@ func (x *ListRoutesRequest) String() string {
 func (*ListRoutesRequest) ProtoMessage() {}
 
 func (x *ListRoutesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2720,7 @@ func (x *ListRoutesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRoutesRequest.ProtoReflect.Descriptor instead.
 func (*ListRoutesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{22}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListRoutesRequest) GetHost() string {
@@ -2670,7 +2755,7 @@ type ListRoutesResponse struct {
 
 func (x *ListRoutesResponse) Reset() {
 	*x = ListRoutesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2682,7 +2767,7 @@ func (x *ListRoutesResponse) String() string {
 func (*ListRoutesResponse) ProtoMessage() {}
 
 func (x *ListRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2695,7 +2780,7 @@ func (x *ListRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRoutesResponse.ProtoReflect.Descriptor instead.
 func (*ListRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{23}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListRoutesResponse) GetRoutes() []*RouteInfo {
@@ -2728,7 +2813,7 @@ type RenewRouteRequest struct {
 
 func (x *RenewRouteRequest) Reset() {
 	*x = RenewRouteRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2740,7 +2825,7 @@ func (x *RenewRouteRequest) String() string {
 func (*RenewRouteRequest) ProtoMessage() {}
 
 func (x *RenewRouteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2753,7 +2838,7 @@ func (x *RenewRouteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRouteRequest.ProtoReflect.Descriptor instead.
 func (*RenewRouteRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{24}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RenewRouteRequest) GetHost() string {
@@ -2771,7 +2856,7 @@ type RenewRouteResponse struct {
 
 func (x *RenewRouteResponse) Reset() {
 	*x = RenewRouteResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2783,7 +2868,7 @@ func (x *RenewRouteResponse) String() string {
 func (*RenewRouteResponse) ProtoMessage() {}
 
 func (x *RenewRouteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2796,7 +2881,7 @@ func (x *RenewRouteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRouteResponse.ProtoReflect.Descriptor instead.
 func (*RenewRouteResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{25}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{26}
 }
 
 type ShowProxyRequest struct {
@@ -2807,7 +2892,7 @@ type ShowProxyRequest struct {
 
 func (x *ShowProxyRequest) Reset() {
 	*x = ShowProxyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +2904,7 @@ func (x *ShowProxyRequest) String() string {
 func (*ShowProxyRequest) ProtoMessage() {}
 
 func (x *ShowProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +2917,7 @@ func (x *ShowProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowProxyRequest.ProtoReflect.Descriptor instead.
 func (*ShowProxyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{26}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{27}
 }
 
 type ShowProxyResponse struct {
@@ -2848,7 +2933,7 @@ type ShowProxyResponse struct {
 
 func (x *ShowProxyResponse) Reset() {
 	*x = ShowProxyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +2945,7 @@ func (x *ShowProxyResponse) String() string {
 func (*ShowProxyResponse) ProtoMessage() {}
 
 func (x *ShowProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +2958,7 @@ func (x *ShowProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowProxyResponse.ProtoReflect.Descriptor instead.
 func (*ShowProxyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{27}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ShowProxyResponse) GetProxy() *Proxy {
@@ -2922,7 +3007,7 @@ type UpdateProxyRequest struct {
 
 func (x *UpdateProxyRequest) Reset() {
 	*x = UpdateProxyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2934,7 +3019,7 @@ func (x *UpdateProxyRequest) String() string {
 func (*UpdateProxyRequest) ProtoMessage() {}
 
 func (x *UpdateProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2947,7 +3032,7 @@ func (x *UpdateProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateProxyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateProxyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{28}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *UpdateProxyRequest) GetProxy() *Proxy {
@@ -2979,7 +3064,7 @@ type UpdateProxyResponse struct {
 
 func (x *UpdateProxyResponse) Reset() {
 	*x = UpdateProxyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2991,7 +3076,7 @@ func (x *UpdateProxyResponse) String() string {
 func (*UpdateProxyResponse) ProtoMessage() {}
 
 func (x *UpdateProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3004,7 +3089,7 @@ func (x *UpdateProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateProxyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateProxyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{29}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{30}
 }
 
 type ShowRouteCARequest struct {
@@ -3015,7 +3100,7 @@ type ShowRouteCARequest struct {
 
 func (x *ShowRouteCARequest) Reset() {
 	*x = ShowRouteCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3112,7 @@ func (x *ShowRouteCARequest) String() string {
 func (*ShowRouteCARequest) ProtoMessage() {}
 
 func (x *ShowRouteCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3125,7 @@ func (x *ShowRouteCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowRouteCARequest.ProtoReflect.Descriptor instead.
 func (*ShowRouteCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{30}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{31}
 }
 
 type ShowRouteCAResponse struct {
@@ -3052,7 +3137,7 @@ type ShowRouteCAResponse struct {
 
 func (x *ShowRouteCAResponse) Reset() {
 	*x = ShowRouteCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3064,7 +3149,7 @@ func (x *ShowRouteCAResponse) String() string {
 func (*ShowRouteCAResponse) ProtoMessage() {}
 
 func (x *ShowRouteCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3077,7 +3162,7 @@ func (x *ShowRouteCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowRouteCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowRouteCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{31}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ShowRouteCAResponse) GetCertificate() string {
@@ -3099,7 +3184,7 @@ type ProxyCertificatesRequest struct {
 
 func (x *ProxyCertificatesRequest) Reset() {
 	*x = ProxyCertificatesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3111,7 +3196,7 @@ func (x *ProxyCertificatesRequest) String() string {
 func (*ProxyCertificatesRequest) ProtoMessage() {}
 
 func (x *ProxyCertificatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3124,7 +3209,7 @@ func (x *ProxyCertificatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyCertificatesRequest.ProtoReflect.Descriptor instead.
 func (*ProxyCertificatesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{32}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ProxyCertificatesRequest) GetNode() string {
@@ -3159,7 +3244,7 @@ type ProxyCertificatesResponse struct {
 
 func (x *ProxyCertificatesResponse) Reset() {
 	*x = ProxyCertificatesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3256,7 @@ func (x *ProxyCertificatesResponse) String() string {
 func (*ProxyCertificatesResponse) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3269,7 @@ func (x *ProxyCertificatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyCertificatesResponse.ProtoReflect.Descriptor instead.
 func (*ProxyCertificatesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{33}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ProxyCertificatesResponse) GetIndex() uint64 {
@@ -3217,7 +3302,7 @@ type ProxyChallengesRequest struct {
 
 func (x *ProxyChallengesRequest) Reset() {
 	*x = ProxyChallengesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3314,7 @@ func (x *ProxyChallengesRequest) String() string {
 func (*ProxyChallengesRequest) ProtoMessage() {}
 
 func (x *ProxyChallengesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3327,7 @@ func (x *ProxyChallengesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyChallengesRequest.ProtoReflect.Descriptor instead.
 func (*ProxyChallengesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{34}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ProxyChallengesRequest) GetNode() string {
@@ -3261,7 +3346,7 @@ type ProxyChallengesResponse struct {
 
 func (x *ProxyChallengesResponse) Reset() {
 	*x = ProxyChallengesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3273,7 +3358,7 @@ func (x *ProxyChallengesResponse) String() string {
 func (*ProxyChallengesResponse) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3286,7 +3371,7 @@ func (x *ProxyChallengesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyChallengesResponse.ProtoReflect.Descriptor instead.
 func (*ProxyChallengesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{35}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ProxyChallengesResponse) GetChallenges() []*ProxyChallengesResponse_Challenge {
@@ -3309,7 +3394,7 @@ type Balance struct {
 
 func (x *Balance) Reset() {
 	*x = Balance{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3321,7 +3406,7 @@ func (x *Balance) String() string {
 func (*Balance) ProtoMessage() {}
 
 func (x *Balance) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3334,7 +3419,7 @@ func (x *Balance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Balance.ProtoReflect.Descriptor instead.
 func (*Balance) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{36}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Balance) GetMode() string {
@@ -3381,7 +3466,7 @@ type UpdateConfig struct {
 
 func (x *UpdateConfig) Reset() {
 	*x = UpdateConfig{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3393,7 +3478,7 @@ func (x *UpdateConfig) String() string {
 func (*UpdateConfig) ProtoMessage() {}
 
 func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3406,7 +3491,7 @@ func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateConfig.ProtoReflect.Descriptor instead.
 func (*UpdateConfig) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{37}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UpdateConfig) GetParallelism() int32 {
@@ -3484,7 +3569,7 @@ type Canary struct {
 
 func (x *Canary) Reset() {
 	*x = Canary{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3496,7 +3581,7 @@ func (x *Canary) String() string {
 func (*Canary) ProtoMessage() {}
 
 func (x *Canary) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3509,7 +3594,7 @@ func (x *Canary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Canary.ProtoReflect.Descriptor instead.
 func (*Canary) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{38}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Canary) GetState() string {
@@ -3645,7 +3730,7 @@ type CanaryCounts struct {
 
 func (x *CanaryCounts) Reset() {
 	*x = CanaryCounts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3657,7 +3742,7 @@ func (x *CanaryCounts) String() string {
 func (*CanaryCounts) ProtoMessage() {}
 
 func (x *CanaryCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3670,7 +3755,7 @@ func (x *CanaryCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanaryCounts.ProtoReflect.Descriptor instead.
 func (*CanaryCounts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{39}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CanaryCounts) GetRequests() uint64 {
@@ -3728,7 +3813,7 @@ type CanaryRequest struct {
 
 func (x *CanaryRequest) Reset() {
 	*x = CanaryRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3740,7 +3825,7 @@ func (x *CanaryRequest) String() string {
 func (*CanaryRequest) ProtoMessage() {}
 
 func (x *CanaryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3753,7 +3838,7 @@ func (x *CanaryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanaryRequest.ProtoReflect.Descriptor instead.
 func (*CanaryRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{40}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CanaryRequest) GetPercent() int32 {
@@ -3798,7 +3883,7 @@ type UpdateStatus struct {
 
 func (x *UpdateStatus) Reset() {
 	*x = UpdateStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3810,7 +3895,7 @@ func (x *UpdateStatus) String() string {
 func (*UpdateStatus) ProtoMessage() {}
 
 func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3823,7 +3908,7 @@ func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateStatus.ProtoReflect.Descriptor instead.
 func (*UpdateStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{41}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UpdateStatus) GetState() string {
@@ -3878,7 +3963,7 @@ type VIPs struct {
 
 func (x *VIPs) Reset() {
 	*x = VIPs{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3890,7 +3975,7 @@ func (x *VIPs) String() string {
 func (*VIPs) ProtoMessage() {}
 
 func (x *VIPs) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3903,7 +3988,7 @@ func (x *VIPs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VIPs.ProtoReflect.Descriptor instead.
 func (*VIPs) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{42}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *VIPs) GetNetwork() string {
@@ -3921,35 +4006,38 @@ func (x *VIPs) GetAddrs() []string {
 }
 
 type Service struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Spec          *ServiceSpec           `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	Vips          []*VIPs                `protobuf:"bytes,3,rep,name=vips,proto3" json:"vips,omitempty"`
-	Version       uint64                 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
-	CreatedMs     int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	Running       int32                  `protobuf:"varint,6,opt,name=running,proto3" json:"running,omitempty"` // replicas now running, counted by the leader
-	Ports         []*Port                `protobuf:"bytes,7,rep,name=ports,proto3" json:"ports,omitempty"`      // of the spec, with the numbers that were allocated
-	Ingress       string                 `protobuf:"bytes,8,opt,name=ingress,proto3" json:"ingress,omitempty"`  // network ID that published ports lead to
-	Stale         int32                  `protobuf:"varint,9,opt,name=stale,proto3" json:"stale,omitempty"`     // tasks that an update has not replaced yet, counted by the leader
-	Behind        []string               `protobuf:"bytes,10,rep,name=behind,proto3" json:"behind,omitempty"`   // names of nodes whose kernel is not known to follow this version yet
-	Faults        []*NodeFault           `protobuf:"bytes,11,rep,name=faults,proto3" json:"faults,omitempty"`   // as the nodes last reported them
-	PreviousSpec  *ServiceSpec           `protobuf:"bytes,12,opt,name=previous_spec,json=previousSpec,proto3" json:"previous_spec,omitempty"`
-	UpdateStatus  *UpdateStatus          `protobuf:"bytes,13,opt,name=update_status,json=updateStatus,proto3" json:"update_status,omitempty"` // absent: no task had to be replaced since the last change
-	Canary        *Canary                `protobuf:"bytes,95,opt,name=canary,proto3" json:"canary,omitempty"`                                 // the present one, or the last one; running, stale and desired count only the old version
-	Desired       int32                  `protobuf:"varint,14,opt,name=desired,proto3" json:"desired,omitempty"`                              // tasks that are to run now
-	Completed     int32                  `protobuf:"varint,15,opt,name=completed,proto3" json:"completed,omitempty"`                          // of a job: slots that are done
-	ToComplete    int32                  `protobuf:"varint,16,opt,name=to_complete,json=toComplete,proto3" json:"to_complete,omitempty"`      // and how many there are
-	Revision      uint64                 `protobuf:"varint,17,opt,name=revision,proto3" json:"revision,omitempty"`                            // of what its tasks run, told by the leader: compare Task.revision
-	UpdatedMs     int64                  `protobuf:"varint,18,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`         // when its spec last changed; 0: never, or not known
-	MoreIngress   []string               `protobuf:"bytes,90,rep,name=more_ingress,json=moreIngress,proto3" json:"more_ingress,omitempty"`    // IDs of networks for the clients of an IP version that ingress lacks
-	Names         *NameScope             `protobuf:"bytes,91,opt,name=names,proto3" json:"names,omitempty"`                                   // absent below feature level 16
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Id              string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Spec            *ServiceSpec           `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Vips            []*VIPs                `protobuf:"bytes,3,rep,name=vips,proto3" json:"vips,omitempty"`
+	Version         uint64                 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
+	CreatedMs       int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	Running         int32                  `protobuf:"varint,6,opt,name=running,proto3" json:"running,omitempty"` // replicas now running, counted by the leader
+	Ports           []*Port                `protobuf:"bytes,7,rep,name=ports,proto3" json:"ports,omitempty"`      // of the spec, with the numbers that were allocated
+	Ingress         string                 `protobuf:"bytes,8,opt,name=ingress,proto3" json:"ingress,omitempty"`  // network ID that published ports lead to
+	Stale           int32                  `protobuf:"varint,9,opt,name=stale,proto3" json:"stale,omitempty"`     // tasks that an update has not replaced yet, counted by the leader
+	Behind          []string               `protobuf:"bytes,10,rep,name=behind,proto3" json:"behind,omitempty"`   // names of nodes whose kernel is not known to follow this version yet
+	Faults          []*NodeFault           `protobuf:"bytes,11,rep,name=faults,proto3" json:"faults,omitempty"`   // as the nodes last reported them
+	PreviousSpec    *ServiceSpec           `protobuf:"bytes,12,opt,name=previous_spec,json=previousSpec,proto3" json:"previous_spec,omitempty"`
+	UpdateStatus    *UpdateStatus          `protobuf:"bytes,13,opt,name=update_status,json=updateStatus,proto3" json:"update_status,omitempty"` // absent: no task had to be replaced since the last change
+	Canary          *Canary                `protobuf:"bytes,95,opt,name=canary,proto3" json:"canary,omitempty"`                                 // the present one, or the last one; running, stale and desired count only the old version
+	Desired         int32                  `protobuf:"varint,14,opt,name=desired,proto3" json:"desired,omitempty"`                              // tasks that are to run now
+	Completed       int32                  `protobuf:"varint,15,opt,name=completed,proto3" json:"completed,omitempty"`                          // of a job: slots that are done
+	ToComplete      int32                  `protobuf:"varint,16,opt,name=to_complete,json=toComplete,proto3" json:"to_complete,omitempty"`      // and how many there are
+	Revision        uint64                 `protobuf:"varint,17,opt,name=revision,proto3" json:"revision,omitempty"`                            // of what its tasks run, told by the leader: compare Task.revision
+	UpdatedMs       int64                  `protobuf:"varint,18,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`         // when its spec last changed; 0: never, or not known
+	MoreIngress     []string               `protobuf:"bytes,90,rep,name=more_ingress,json=moreIngress,proto3" json:"more_ingress,omitempty"`    // IDs of networks for the clients of an IP version that ingress lacks
+	Names           *NameScope             `protobuf:"bytes,91,opt,name=names,proto3" json:"names,omitempty"`                                   // absent below feature level 16
+	Stable          bool                   `protobuf:"varint,100,opt,name=stable,proto3" json:"stable,omitempty"`                               // its slots keep their addresses, by the spec or by default
+	SlotAddrs       []*SlotAddrs           `protobuf:"bytes,101,rep,name=slot_addrs,json=slotAddrs,proto3" json:"slot_addrs,omitempty"`
+	StableByDefault bool                   `protobuf:"varint,102,opt,name=stable_by_default,json=stableByDefault,proto3" json:"stable_by_default,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3961,7 +4049,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3974,7 +4062,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{43}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Service) GetId() string {
@@ -4124,6 +4212,27 @@ func (x *Service) GetNames() *NameScope {
 	return nil
 }
 
+func (x *Service) GetStable() bool {
+	if x != nil {
+		return x.Stable
+	}
+	return false
+}
+
+func (x *Service) GetSlotAddrs() []*SlotAddrs {
+	if x != nil {
+		return x.SlotAddrs
+	}
+	return nil
+}
+
+func (x *Service) GetStableByDefault() bool {
+	if x != nil {
+		return x.StableByDefault
+	}
+	return false
+}
+
 // NameScope says who resolves a service's names, and which names its tasks prefer (spec.NameScope).
 type NameScope struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4136,7 +4245,7 @@ type NameScope struct {
 
 func (x *NameScope) Reset() {
 	*x = NameScope{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4148,7 +4257,7 @@ func (x *NameScope) String() string {
 func (*NameScope) ProtoMessage() {}
 
 func (x *NameScope) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4161,7 +4270,7 @@ func (x *NameScope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameScope.ProtoReflect.Descriptor instead.
 func (*NameScope) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NameScope) GetStack() string {
@@ -4197,7 +4306,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4209,7 +4318,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4222,7 +4331,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Cause) GetCode() string {
@@ -4256,7 +4365,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4268,7 +4377,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4281,7 +4390,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{46}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Finding) GetKind() string {
@@ -4353,7 +4462,7 @@ type NodeFault struct {
 
 func (x *NodeFault) Reset() {
 	*x = NodeFault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4365,7 +4474,7 @@ func (x *NodeFault) String() string {
 func (*NodeFault) ProtoMessage() {}
 
 func (x *NodeFault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4378,7 +4487,7 @@ func (x *NodeFault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeFault.ProtoReflect.Descriptor instead.
 func (*NodeFault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{47}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NodeFault) GetNode() string {
@@ -4414,13 +4523,14 @@ type Attachment struct {
 	Mac           string                 `protobuf:"bytes,8,opt,name=mac,proto3" json:"mac,omitempty"`          // that was asked for
 	Service       string                 `protobuf:"bytes,9,opt,name=service,proto3" json:"service,omitempty"`  // ID of the service of which an attached container is a backend here
 	Links         []string               `protobuf:"bytes,10,rep,name=links,proto3" json:"links,omitempty"`     // TARGET:ALIAS, given when the task was connected
+	Tenure        uint64                 `protobuf:"varint,11,opt,name=tenure,proto3" json:"tenure,omitempty"`  // Raft index at which the task got its slot's stable addresses
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Attachment) Reset() {
 	*x = Attachment{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4432,7 +4542,7 @@ func (x *Attachment) String() string {
 func (*Attachment) ProtoMessage() {}
 
 func (x *Attachment) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4445,7 +4555,7 @@ func (x *Attachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachment.ProtoReflect.Descriptor instead.
 func (*Attachment) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{48}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Attachment) GetNetwork() string {
@@ -4518,6 +4628,13 @@ func (x *Attachment) GetLinks() []string {
 	return nil
 }
 
+func (x *Attachment) GetTenure() uint64 {
+	if x != nil {
+		return x.Tenure
+	}
+	return 0
+}
+
 type TaskStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
@@ -4538,7 +4655,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4550,7 +4667,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4563,7 +4680,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TaskStatus) GetState() string {
@@ -4661,7 +4778,7 @@ type Stopping struct {
 
 func (x *Stopping) Reset() {
 	*x = Stopping{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4673,7 +4790,7 @@ func (x *Stopping) String() string {
 func (*Stopping) ProtoMessage() {}
 
 func (x *Stopping) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4686,7 +4803,7 @@ func (x *Stopping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stopping.ProtoReflect.Descriptor instead.
 func (*Stopping) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{50}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Stopping) GetSignal() string {
@@ -4735,7 +4852,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4747,7 +4864,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4760,7 +4877,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Task) GetId() string {
@@ -4944,7 +5061,7 @@ type CutOff struct {
 
 func (x *CutOff) Reset() {
 	*x = CutOff{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4956,7 +5073,7 @@ func (x *CutOff) String() string {
 func (*CutOff) ProtoMessage() {}
 
 func (x *CutOff) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4969,7 +5086,7 @@ func (x *CutOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOff.ProtoReflect.Descriptor instead.
 func (*CutOff) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CutOff) GetSinceMs() int64 {
@@ -5044,7 +5161,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5056,7 +5173,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5069,7 +5186,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -5338,7 +5455,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5350,7 +5467,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5363,7 +5480,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Cluster) GetId() string {
@@ -5416,7 +5533,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5428,7 +5545,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5441,7 +5558,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ClusterSettings) GetTaskHistory() int64 {
@@ -5494,7 +5611,7 @@ type ShowClusterRequest struct {
 
 func (x *ShowClusterRequest) Reset() {
 	*x = ShowClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5506,7 +5623,7 @@ func (x *ShowClusterRequest) String() string {
 func (*ShowClusterRequest) ProtoMessage() {}
 
 func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5519,7 +5636,7 @@ func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterRequest.ProtoReflect.Descriptor instead.
 func (*ShowClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
 }
 
 type ShowClusterResponse struct {
@@ -5535,7 +5652,7 @@ type ShowClusterResponse struct {
 
 func (x *ShowClusterResponse) Reset() {
 	*x = ShowClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5547,7 +5664,7 @@ func (x *ShowClusterResponse) String() string {
 func (*ShowClusterResponse) ProtoMessage() {}
 
 func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5560,7 +5677,7 @@ func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterResponse.ProtoReflect.Descriptor instead.
 func (*ShowClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ShowClusterResponse) GetCluster() *Cluster {
@@ -5607,7 +5724,7 @@ type SetAutolockRequest struct {
 
 func (x *SetAutolockRequest) Reset() {
 	*x = SetAutolockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5619,7 +5736,7 @@ func (x *SetAutolockRequest) String() string {
 func (*SetAutolockRequest) ProtoMessage() {}
 
 func (x *SetAutolockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5632,7 +5749,7 @@ func (x *SetAutolockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutolockRequest.ProtoReflect.Descriptor instead.
 func (*SetAutolockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SetAutolockRequest) GetOn() bool {
@@ -5651,7 +5768,7 @@ type SetAutolockResponse struct {
 
 func (x *SetAutolockResponse) Reset() {
 	*x = SetAutolockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5663,7 +5780,7 @@ func (x *SetAutolockResponse) String() string {
 func (*SetAutolockResponse) ProtoMessage() {}
 
 func (x *SetAutolockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5676,7 +5793,7 @@ func (x *SetAutolockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutolockResponse.ProtoReflect.Descriptor instead.
 func (*SetAutolockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SetAutolockResponse) GetKey() string {
@@ -5696,7 +5813,7 @@ type UpdateClusterRequest struct {
 
 func (x *UpdateClusterRequest) Reset() {
 	*x = UpdateClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5708,7 +5825,7 @@ func (x *UpdateClusterRequest) String() string {
 func (*UpdateClusterRequest) ProtoMessage() {}
 
 func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5721,7 +5838,7 @@ func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpdateClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *UpdateClusterRequest) GetSettings() *ClusterSettings {
@@ -5746,7 +5863,7 @@ type UpdateClusterResponse struct {
 
 func (x *UpdateClusterResponse) Reset() {
 	*x = UpdateClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5758,7 +5875,7 @@ func (x *UpdateClusterResponse) String() string {
 func (*UpdateClusterResponse) ProtoMessage() {}
 
 func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5771,7 +5888,7 @@ func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpdateClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
 }
 
 // ChangeOwnTaskRequest names a task of the caller's node by its whole ID.
@@ -5789,7 +5906,7 @@ type ChangeOwnTaskRequest struct {
 
 func (x *ChangeOwnTaskRequest) Reset() {
 	*x = ChangeOwnTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5801,7 +5918,7 @@ func (x *ChangeOwnTaskRequest) String() string {
 func (*ChangeOwnTaskRequest) ProtoMessage() {}
 
 func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5814,7 +5931,7 @@ func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ChangeOwnTaskRequest) GetNode() string {
@@ -5873,7 +5990,7 @@ type ChangeOwnTaskResponse struct {
 
 func (x *ChangeOwnTaskResponse) Reset() {
 	*x = ChangeOwnTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5885,7 +6002,7 @@ func (x *ChangeOwnTaskResponse) String() string {
 func (*ChangeOwnTaskResponse) ProtoMessage() {}
 
 func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5898,7 +6015,7 @@ func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
 }
 
 // User is somebody who works from another machine (spec.User).
@@ -5923,7 +6040,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5935,7 +6052,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5948,7 +6065,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *User) GetId() string {
@@ -6039,7 +6156,7 @@ type CredentialRequest struct {
 
 func (x *CredentialRequest) Reset() {
 	*x = CredentialRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6051,7 +6168,7 @@ func (x *CredentialRequest) String() string {
 func (*CredentialRequest) ProtoMessage() {}
 
 func (x *CredentialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6064,7 +6181,7 @@ func (x *CredentialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CredentialRequest.ProtoReflect.Descriptor instead.
 func (*CredentialRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *CredentialRequest) GetCsr() []byte {
@@ -6095,7 +6212,7 @@ type UserKey struct {
 
 func (x *UserKey) Reset() {
 	*x = UserKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6107,7 +6224,7 @@ func (x *UserKey) String() string {
 func (*UserKey) ProtoMessage() {}
 
 func (x *UserKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6120,7 +6237,7 @@ func (x *UserKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserKey.ProtoReflect.Descriptor instead.
 func (*UserKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *UserKey) GetId() string {
@@ -6169,7 +6286,7 @@ type CreateUserRequest struct {
 
 func (x *CreateUserRequest) Reset() {
 	*x = CreateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6181,7 +6298,7 @@ func (x *CreateUserRequest) String() string {
 func (*CreateUserRequest) ProtoMessage() {}
 
 func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6194,7 +6311,7 @@ func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserRequest.ProtoReflect.Descriptor instead.
 func (*CreateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *CreateUserRequest) GetUser() *User {
@@ -6229,7 +6346,7 @@ type CreateUserResponse struct {
 
 func (x *CreateUserResponse) Reset() {
 	*x = CreateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6241,7 +6358,7 @@ func (x *CreateUserResponse) String() string {
 func (*CreateUserResponse) ProtoMessage() {}
 
 func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6254,7 +6371,7 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *CreateUserResponse) GetUser() *User {
@@ -6295,7 +6412,7 @@ type UpdateUserRequest struct {
 
 func (x *UpdateUserRequest) Reset() {
 	*x = UpdateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6307,7 +6424,7 @@ func (x *UpdateUserRequest) String() string {
 func (*UpdateUserRequest) ProtoMessage() {}
 
 func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6320,7 +6437,7 @@ func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserRequest.ProtoReflect.Descriptor instead.
 func (*UpdateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *UpdateUserRequest) GetRef() string {
@@ -6397,7 +6514,7 @@ type UpdateUserResponse struct {
 
 func (x *UpdateUserResponse) Reset() {
 	*x = UpdateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6409,7 +6526,7 @@ func (x *UpdateUserResponse) String() string {
 func (*UpdateUserResponse) ProtoMessage() {}
 
 func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6422,7 +6539,7 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *UpdateUserResponse) GetUser() *User {
@@ -6455,7 +6572,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6467,7 +6584,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6480,7 +6597,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ListUsersRequest) GetRefs() []string {
@@ -6499,7 +6616,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6511,7 +6628,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6524,7 +6641,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -6543,7 +6660,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6555,7 +6672,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6568,7 +6685,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RemoveUserRequest) GetRef() string {
@@ -6586,7 +6703,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6598,7 +6715,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6611,7 +6728,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
 }
 
 type AcceptInvitationRequest struct {
@@ -6625,7 +6742,7 @@ type AcceptInvitationRequest struct {
 
 func (x *AcceptInvitationRequest) Reset() {
 	*x = AcceptInvitationRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6637,7 +6754,7 @@ func (x *AcceptInvitationRequest) String() string {
 func (*AcceptInvitationRequest) ProtoMessage() {}
 
 func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6650,7 +6767,7 @@ func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptInvitationRequest.ProtoReflect.Descriptor instead.
 func (*AcceptInvitationRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *AcceptInvitationRequest) GetSecret() string {
@@ -6684,7 +6801,7 @@ type RenewLoginRequest struct {
 
 func (x *RenewLoginRequest) Reset() {
 	*x = RenewLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6696,7 +6813,7 @@ func (x *RenewLoginRequest) String() string {
 func (*RenewLoginRequest) ProtoMessage() {}
 
 func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6709,7 +6826,7 @@ func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLoginRequest.ProtoReflect.Descriptor instead.
 func (*RenewLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RenewLoginRequest) GetCsr() []byte {
@@ -6739,7 +6856,7 @@ type Login struct {
 
 func (x *Login) Reset() {
 	*x = Login{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6751,7 +6868,7 @@ func (x *Login) String() string {
 func (*Login) ProtoMessage() {}
 
 func (x *Login) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6764,7 +6881,7 @@ func (x *Login) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Login.ProtoReflect.Descriptor instead.
 func (*Login) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Login) GetUser() *User {
@@ -6803,7 +6920,7 @@ type ShowLoginRequest struct {
 
 func (x *ShowLoginRequest) Reset() {
 	*x = ShowLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6815,7 +6932,7 @@ func (x *ShowLoginRequest) String() string {
 func (*ShowLoginRequest) ProtoMessage() {}
 
 func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6828,7 +6945,7 @@ func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginRequest.ProtoReflect.Descriptor instead.
 func (*ShowLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
 }
 
 type ShowLoginResponse struct {
@@ -6840,7 +6957,7 @@ type ShowLoginResponse struct {
 
 func (x *ShowLoginResponse) Reset() {
 	*x = ShowLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6852,7 +6969,7 @@ func (x *ShowLoginResponse) String() string {
 func (*ShowLoginResponse) ProtoMessage() {}
 
 func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6865,7 +6982,7 @@ func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginResponse.ProtoReflect.Descriptor instead.
 func (*ShowLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ShowLoginResponse) GetUser() *User {
@@ -6883,7 +7000,7 @@ type ShowPageTokenRequest struct {
 
 func (x *ShowPageTokenRequest) Reset() {
 	*x = ShowPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6895,7 +7012,7 @@ func (x *ShowPageTokenRequest) String() string {
 func (*ShowPageTokenRequest) ProtoMessage() {}
 
 func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6908,7 +7025,7 @@ func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
 }
 
 type ShowPageTokenResponse struct {
@@ -6921,7 +7038,7 @@ type ShowPageTokenResponse struct {
 
 func (x *ShowPageTokenResponse) Reset() {
 	*x = ShowPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6933,7 +7050,7 @@ func (x *ShowPageTokenResponse) String() string {
 func (*ShowPageTokenResponse) ProtoMessage() {}
 
 func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6946,7 +7063,7 @@ func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ShowPageTokenResponse) GetToken() string {
@@ -6972,7 +7089,7 @@ type CheckPageTokenRequest struct {
 
 func (x *CheckPageTokenRequest) Reset() {
 	*x = CheckPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6984,7 +7101,7 @@ func (x *CheckPageTokenRequest) String() string {
 func (*CheckPageTokenRequest) ProtoMessage() {}
 
 func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6997,7 +7114,7 @@ func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *CheckPageTokenRequest) GetToken() string {
@@ -7018,7 +7135,7 @@ type CheckPageTokenResponse struct {
 
 func (x *CheckPageTokenResponse) Reset() {
 	*x = CheckPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7030,7 +7147,7 @@ func (x *CheckPageTokenResponse) String() string {
 func (*CheckPageTokenResponse) ProtoMessage() {}
 
 func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7043,7 +7160,7 @@ func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CheckPageTokenResponse) GetUser() *User {
@@ -7081,7 +7198,7 @@ type Actor struct {
 
 func (x *Actor) Reset() {
 	*x = Actor{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7093,7 +7210,7 @@ func (x *Actor) String() string {
 func (*Actor) ProtoMessage() {}
 
 func (x *Actor) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7106,7 +7223,7 @@ func (x *Actor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Actor.ProtoReflect.Descriptor instead.
 func (*Actor) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Actor) GetUser() string {
@@ -7165,7 +7282,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7177,7 +7294,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7190,7 +7307,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *AuditEntry) GetId() string {
@@ -7287,7 +7404,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7299,7 +7416,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7312,7 +7429,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ListAuditRequest) GetSinceMs() int64 {
@@ -7338,7 +7455,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7350,7 +7467,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7363,7 +7480,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -7383,7 +7500,7 @@ type RecordAuditRequest struct {
 
 func (x *RecordAuditRequest) Reset() {
 	*x = RecordAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7395,7 +7512,7 @@ func (x *RecordAuditRequest) String() string {
 func (*RecordAuditRequest) ProtoMessage() {}
 
 func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7408,7 +7525,7 @@ func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditRequest.ProtoReflect.Descriptor instead.
 func (*RecordAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RecordAuditRequest) GetNode() string {
@@ -7433,7 +7550,7 @@ type RecordAuditResponse struct {
 
 func (x *RecordAuditResponse) Reset() {
 	*x = RecordAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7445,7 +7562,7 @@ func (x *RecordAuditResponse) String() string {
 func (*RecordAuditResponse) ProtoMessage() {}
 
 func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7458,7 +7575,7 @@ func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditResponse.ProtoReflect.Descriptor instead.
 func (*RecordAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
 }
 
 // AuthorizeRequest has a call of the service Node that a user makes.
@@ -7474,7 +7591,7 @@ type AuthorizeRequest struct {
 
 func (x *AuthorizeRequest) Reset() {
 	*x = AuthorizeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7486,7 +7603,7 @@ func (x *AuthorizeRequest) String() string {
 func (*AuthorizeRequest) ProtoMessage() {}
 
 func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7499,7 +7616,7 @@ func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeRequest.ProtoReflect.Descriptor instead.
 func (*AuthorizeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *AuthorizeRequest) GetNode() string {
@@ -7542,7 +7659,7 @@ type AuthorizeResponse struct {
 
 func (x *AuthorizeResponse) Reset() {
 	*x = AuthorizeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7554,7 +7671,7 @@ func (x *AuthorizeResponse) String() string {
 func (*AuthorizeResponse) ProtoMessage() {}
 
 func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7567,7 +7684,7 @@ func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeResponse.ProtoReflect.Descriptor instead.
 func (*AuthorizeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *AuthorizeResponse) GetRole() string {
@@ -7611,7 +7728,7 @@ type ImageRights struct {
 
 func (x *ImageRights) Reset() {
 	*x = ImageRights{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7623,7 +7740,7 @@ func (x *ImageRights) String() string {
 func (*ImageRights) ProtoMessage() {}
 
 func (x *ImageRights) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7636,7 +7753,7 @@ func (x *ImageRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRights.ProtoReflect.Descriptor instead.
 func (*ImageRights) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ImageRights) GetStacks() []string {
@@ -7685,7 +7802,7 @@ type ReadViewRequest struct {
 
 func (x *ReadViewRequest) Reset() {
 	*x = ReadViewRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7697,7 +7814,7 @@ func (x *ReadViewRequest) String() string {
 func (*ReadViewRequest) ProtoMessage() {}
 
 func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7710,7 +7827,7 @@ func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewRequest.ProtoReflect.Descriptor instead.
 func (*ReadViewRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ReadViewRequest) GetNode() string {
@@ -7810,7 +7927,7 @@ type ReadViewResponse struct {
 
 func (x *ReadViewResponse) Reset() {
 	*x = ReadViewResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7822,7 +7939,7 @@ func (x *ReadViewResponse) String() string {
 func (*ReadViewResponse) ProtoMessage() {}
 
 func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7835,7 +7952,7 @@ func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewResponse.ProtoReflect.Descriptor instead.
 func (*ReadViewResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ReadViewResponse) GetServices() []*Service {
@@ -7890,7 +8007,7 @@ type CreateNetworkRequest struct {
 
 func (x *CreateNetworkRequest) Reset() {
 	*x = CreateNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7902,7 +8019,7 @@ func (x *CreateNetworkRequest) String() string {
 func (*CreateNetworkRequest) ProtoMessage() {}
 
 func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7915,7 +8032,7 @@ func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkRequest.ProtoReflect.Descriptor instead.
 func (*CreateNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *CreateNetworkRequest) GetName() string {
@@ -8039,7 +8156,7 @@ type CreateNetworkResponse struct {
 
 func (x *CreateNetworkResponse) Reset() {
 	*x = CreateNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8051,7 +8168,7 @@ func (x *CreateNetworkResponse) String() string {
 func (*CreateNetworkResponse) ProtoMessage() {}
 
 func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8064,7 +8181,7 @@ func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkResponse.ProtoReflect.Descriptor instead.
 func (*CreateNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *CreateNetworkResponse) GetNetwork() *Network {
@@ -8083,7 +8200,7 @@ type ListNetworksRequest struct {
 
 func (x *ListNetworksRequest) Reset() {
 	*x = ListNetworksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8095,7 +8212,7 @@ func (x *ListNetworksRequest) String() string {
 func (*ListNetworksRequest) ProtoMessage() {}
 
 func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8108,7 +8225,7 @@ func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksRequest.ProtoReflect.Descriptor instead.
 func (*ListNetworksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListNetworksRequest) GetRefs() []string {
@@ -8127,7 +8244,7 @@ type ListNetworksResponse struct {
 
 func (x *ListNetworksResponse) Reset() {
 	*x = ListNetworksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8139,7 +8256,7 @@ func (x *ListNetworksResponse) String() string {
 func (*ListNetworksResponse) ProtoMessage() {}
 
 func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8152,7 +8269,7 @@ func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksResponse.ProtoReflect.Descriptor instead.
 func (*ListNetworksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListNetworksResponse) GetNetworks() []*Network {
@@ -8171,7 +8288,7 @@ type RemoveNetworkRequest struct {
 
 func (x *RemoveNetworkRequest) Reset() {
 	*x = RemoveNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8183,7 +8300,7 @@ func (x *RemoveNetworkRequest) String() string {
 func (*RemoveNetworkRequest) ProtoMessage() {}
 
 func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8196,7 +8313,7 @@ func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *RemoveNetworkRequest) GetRef() string {
@@ -8214,7 +8331,7 @@ type RemoveNetworkResponse struct {
 
 func (x *RemoveNetworkResponse) Reset() {
 	*x = RemoveNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8226,7 +8343,7 @@ func (x *RemoveNetworkResponse) String() string {
 func (*RemoveNetworkResponse) ProtoMessage() {}
 
 func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8239,7 +8356,7 @@ func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
 }
 
 // Address is a floating address.
@@ -8264,7 +8381,7 @@ type Address struct {
 
 func (x *Address) Reset() {
 	*x = Address{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8276,7 +8393,7 @@ func (x *Address) String() string {
 func (*Address) ProtoMessage() {}
 
 func (x *Address) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8289,7 +8406,7 @@ func (x *Address) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Address.ProtoReflect.Descriptor instead.
 func (*Address) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Address) GetId() string {
@@ -8398,7 +8515,7 @@ type AddressStatus struct {
 
 func (x *AddressStatus) Reset() {
 	*x = AddressStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8410,7 +8527,7 @@ func (x *AddressStatus) String() string {
 func (*AddressStatus) ProtoMessage() {}
 
 func (x *AddressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8423,7 +8540,7 @@ func (x *AddressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus.ProtoReflect.Descriptor instead.
 func (*AddressStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *AddressStatus) GetHolders() []string {
@@ -8482,7 +8599,7 @@ type AddressState struct {
 
 func (x *AddressState) Reset() {
 	*x = AddressState{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8494,7 +8611,7 @@ func (x *AddressState) String() string {
 func (*AddressState) ProtoMessage() {}
 
 func (x *AddressState) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8507,7 +8624,7 @@ func (x *AddressState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressState.ProtoReflect.Descriptor instead.
 func (*AddressState) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *AddressState) GetId() string {
@@ -8554,7 +8671,7 @@ type CreateAddressRequest struct {
 
 func (x *CreateAddressRequest) Reset() {
 	*x = CreateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8566,7 +8683,7 @@ func (x *CreateAddressRequest) String() string {
 func (*CreateAddressRequest) ProtoMessage() {}
 
 func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8579,7 +8696,7 @@ func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressRequest.ProtoReflect.Descriptor instead.
 func (*CreateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *CreateAddressRequest) GetAddress() *Address {
@@ -8598,7 +8715,7 @@ type CreateAddressResponse struct {
 
 func (x *CreateAddressResponse) Reset() {
 	*x = CreateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8610,7 +8727,7 @@ func (x *CreateAddressResponse) String() string {
 func (*CreateAddressResponse) ProtoMessage() {}
 
 func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8623,7 +8740,7 @@ func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressResponse.ProtoReflect.Descriptor instead.
 func (*CreateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *CreateAddressResponse) GetAddress() *Address {
@@ -8644,7 +8761,7 @@ type UpdateAddressRequest struct {
 
 func (x *UpdateAddressRequest) Reset() {
 	*x = UpdateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8656,7 +8773,7 @@ func (x *UpdateAddressRequest) String() string {
 func (*UpdateAddressRequest) ProtoMessage() {}
 
 func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8669,7 +8786,7 @@ func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressRequest.ProtoReflect.Descriptor instead.
 func (*UpdateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *UpdateAddressRequest) GetRef() string {
@@ -8702,7 +8819,7 @@ type UpdateAddressResponse struct {
 
 func (x *UpdateAddressResponse) Reset() {
 	*x = UpdateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8714,7 +8831,7 @@ func (x *UpdateAddressResponse) String() string {
 func (*UpdateAddressResponse) ProtoMessage() {}
 
 func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8727,7 +8844,7 @@ func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressResponse.ProtoReflect.Descriptor instead.
 func (*UpdateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *UpdateAddressResponse) GetAddress() *Address {
@@ -8747,7 +8864,7 @@ type MoveAddressRequest struct {
 
 func (x *MoveAddressRequest) Reset() {
 	*x = MoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8759,7 +8876,7 @@ func (x *MoveAddressRequest) String() string {
 func (*MoveAddressRequest) ProtoMessage() {}
 
 func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8772,7 +8889,7 @@ func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*MoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *MoveAddressRequest) GetRef() string {
@@ -8798,7 +8915,7 @@ type MoveAddressResponse struct {
 
 func (x *MoveAddressResponse) Reset() {
 	*x = MoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8810,7 +8927,7 @@ func (x *MoveAddressResponse) String() string {
 func (*MoveAddressResponse) ProtoMessage() {}
 
 func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8823,7 +8940,7 @@ func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*MoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *MoveAddressResponse) GetAddress() *Address {
@@ -8842,7 +8959,7 @@ type ListAddressesRequest struct {
 
 func (x *ListAddressesRequest) Reset() {
 	*x = ListAddressesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8854,7 +8971,7 @@ func (x *ListAddressesRequest) String() string {
 func (*ListAddressesRequest) ProtoMessage() {}
 
 func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8867,7 +8984,7 @@ func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesRequest.ProtoReflect.Descriptor instead.
 func (*ListAddressesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ListAddressesRequest) GetRefs() []string {
@@ -8886,7 +9003,7 @@ type ListAddressesResponse struct {
 
 func (x *ListAddressesResponse) Reset() {
 	*x = ListAddressesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8898,7 +9015,7 @@ func (x *ListAddressesResponse) String() string {
 func (*ListAddressesResponse) ProtoMessage() {}
 
 func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8911,7 +9028,7 @@ func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesResponse.ProtoReflect.Descriptor instead.
 func (*ListAddressesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ListAddressesResponse) GetAddresses() []*Address {
@@ -8930,7 +9047,7 @@ type RemoveAddressRequest struct {
 
 func (x *RemoveAddressRequest) Reset() {
 	*x = RemoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8942,7 +9059,7 @@ func (x *RemoveAddressRequest) String() string {
 func (*RemoveAddressRequest) ProtoMessage() {}
 
 func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8955,7 +9072,7 @@ func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*RemoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RemoveAddressRequest) GetRef() string {
@@ -8973,7 +9090,7 @@ type RemoveAddressResponse struct {
 
 func (x *RemoveAddressResponse) Reset() {
 	*x = RemoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8985,7 +9102,7 @@ func (x *RemoveAddressResponse) String() string {
 func (*RemoveAddressResponse) ProtoMessage() {}
 
 func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8998,7 +9115,7 @@ func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*RemoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 // ConnectNetwork attaches a running task or service, which goes on running.
@@ -9018,7 +9135,7 @@ type ConnectNetworkRequest struct {
 
 func (x *ConnectNetworkRequest) Reset() {
 	*x = ConnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9030,7 +9147,7 @@ func (x *ConnectNetworkRequest) String() string {
 func (*ConnectNetworkRequest) ProtoMessage() {}
 
 func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9043,7 +9160,7 @@ func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ConnectNetworkRequest) GetNetwork() string {
@@ -9112,7 +9229,7 @@ type ConnectNetworkResponse struct {
 
 func (x *ConnectNetworkResponse) Reset() {
 	*x = ConnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9124,7 +9241,7 @@ func (x *ConnectNetworkResponse) String() string {
 func (*ConnectNetworkResponse) ProtoMessage() {}
 
 func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9137,7 +9254,7 @@ func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ConnectNetworkResponse) GetTask() *Task {
@@ -9164,7 +9281,7 @@ type DisconnectNetworkRequest struct {
 
 func (x *DisconnectNetworkRequest) Reset() {
 	*x = DisconnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9176,7 +9293,7 @@ func (x *DisconnectNetworkRequest) String() string {
 func (*DisconnectNetworkRequest) ProtoMessage() {}
 
 func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9189,7 +9306,7 @@ func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *DisconnectNetworkRequest) GetNetwork() string {
@@ -9216,7 +9333,7 @@ type DisconnectNetworkResponse struct {
 
 func (x *DisconnectNetworkResponse) Reset() {
 	*x = DisconnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9228,7 +9345,7 @@ func (x *DisconnectNetworkResponse) String() string {
 func (*DisconnectNetworkResponse) ProtoMessage() {}
 
 func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9241,7 +9358,7 @@ func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *DisconnectNetworkResponse) GetTask() *Task {
@@ -9272,7 +9389,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9284,7 +9401,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9297,7 +9414,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *WatchRequest) GetServices() []string {
@@ -9350,7 +9467,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9362,7 +9479,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9375,7 +9492,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *WatchResponse) GetServices() []*Service {
@@ -9423,7 +9540,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9435,7 +9552,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9448,7 +9565,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *EventsRequest) GetSinceMs() int64 {
@@ -9481,7 +9598,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9493,7 +9610,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9506,7 +9623,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Event) GetAtMs() int64 {
@@ -9577,7 +9694,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9589,7 +9706,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9602,7 +9719,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
@@ -9628,7 +9745,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9640,7 +9757,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9653,7 +9770,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *CreateServiceResponse) GetService() *Service {
@@ -9682,7 +9799,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9694,7 +9811,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9707,7 +9824,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *UpdateServiceRequest) GetRef() string {
@@ -9782,7 +9899,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9794,7 +9911,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9807,7 +9924,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *UpdateServiceResponse) GetService() *Service {
@@ -9826,7 +9943,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9838,7 +9955,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9851,7 +9968,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ListServicesRequest) GetRefs() []string {
@@ -9870,7 +9987,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9882,7 +9999,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9895,7 +10012,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -9914,7 +10031,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9926,7 +10043,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9939,7 +10056,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *RemoveServiceRequest) GetRef() string {
@@ -9957,7 +10074,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9969,7 +10086,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9982,7 +10099,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 type CreateTaskRequest struct {
@@ -10001,7 +10118,7 @@ type CreateTaskRequest struct {
 
 func (x *CreateTaskRequest) Reset() {
 	*x = CreateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10013,7 +10130,7 @@ func (x *CreateTaskRequest) String() string {
 func (*CreateTaskRequest) ProtoMessage() {}
 
 func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10026,7 +10143,7 @@ func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskRequest.ProtoReflect.Descriptor instead.
 func (*CreateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *CreateTaskRequest) GetName() string {
@@ -10094,7 +10211,7 @@ type CreateTaskResponse struct {
 
 func (x *CreateTaskResponse) Reset() {
 	*x = CreateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10106,7 +10223,7 @@ func (x *CreateTaskResponse) String() string {
 func (*CreateTaskResponse) ProtoMessage() {}
 
 func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10119,7 +10236,7 @@ func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskResponse.ProtoReflect.Descriptor instead.
 func (*CreateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *CreateTaskResponse) GetTask() *Task {
@@ -10141,7 +10258,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10153,7 +10270,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10166,7 +10283,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListTasksRequest) GetRefs() []string {
@@ -10206,7 +10323,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10218,7 +10335,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10231,7 +10348,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -10252,7 +10369,7 @@ type StopTaskRequest struct {
 
 func (x *StopTaskRequest) Reset() {
 	*x = StopTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10264,7 +10381,7 @@ func (x *StopTaskRequest) String() string {
 func (*StopTaskRequest) ProtoMessage() {}
 
 func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10277,7 +10394,7 @@ func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
 func (*StopTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *StopTaskRequest) GetRef() string {
@@ -10309,7 +10426,7 @@ type StopTaskResponse struct {
 
 func (x *StopTaskResponse) Reset() {
 	*x = StopTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10321,7 +10438,7 @@ func (x *StopTaskResponse) String() string {
 func (*StopTaskResponse) ProtoMessage() {}
 
 func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10334,7 +10451,7 @@ func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
 func (*StopTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 type StartTaskRequest struct {
@@ -10350,7 +10467,7 @@ type StartTaskRequest struct {
 
 func (x *StartTaskRequest) Reset() {
 	*x = StartTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10362,7 +10479,7 @@ func (x *StartTaskRequest) String() string {
 func (*StartTaskRequest) ProtoMessage() {}
 
 func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10375,7 +10492,7 @@ func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *StartTaskRequest) GetRef() string {
@@ -10422,7 +10539,7 @@ type StartTaskResponse struct {
 
 func (x *StartTaskResponse) Reset() {
 	*x = StartTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10434,7 +10551,7 @@ func (x *StartTaskResponse) String() string {
 func (*StartTaskResponse) ProtoMessage() {}
 
 func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10447,7 +10564,7 @@ func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *StartTaskResponse) GetTask() *Task {
@@ -10467,7 +10584,7 @@ type RenameTaskRequest struct {
 
 func (x *RenameTaskRequest) Reset() {
 	*x = RenameTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10479,7 +10596,7 @@ func (x *RenameTaskRequest) String() string {
 func (*RenameTaskRequest) ProtoMessage() {}
 
 func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10492,7 +10609,7 @@ func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskRequest.ProtoReflect.Descriptor instead.
 func (*RenameTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *RenameTaskRequest) GetRef() string {
@@ -10518,7 +10635,7 @@ type RenameTaskResponse struct {
 
 func (x *RenameTaskResponse) Reset() {
 	*x = RenameTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10530,7 +10647,7 @@ func (x *RenameTaskResponse) String() string {
 func (*RenameTaskResponse) ProtoMessage() {}
 
 func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10543,7 +10660,7 @@ func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskResponse.ProtoReflect.Descriptor instead.
 func (*RenameTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *RenameTaskResponse) GetTask() *Task {
@@ -10567,7 +10684,7 @@ type UpdateTaskRequest struct {
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10579,7 +10696,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10592,7 +10709,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *UpdateTaskRequest) GetRef() string {
@@ -10648,7 +10765,7 @@ type ListAttachableRequest struct {
 
 func (x *ListAttachableRequest) Reset() {
 	*x = ListAttachableRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10660,7 +10777,7 @@ func (x *ListAttachableRequest) String() string {
 func (*ListAttachableRequest) ProtoMessage() {}
 
 func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10673,7 +10790,7 @@ func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListAttachableRequest) GetNode() string {
@@ -10707,7 +10824,7 @@ type ListAttachableResponse struct {
 
 func (x *ListAttachableResponse) Reset() {
 	*x = ListAttachableResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10719,7 +10836,7 @@ func (x *ListAttachableResponse) String() string {
 func (*ListAttachableResponse) ProtoMessage() {}
 
 func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10732,7 +10849,7 @@ func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListAttachableResponse) GetNetworks() []*Network {
@@ -10761,7 +10878,7 @@ type ListAttachedRequest struct {
 
 func (x *ListAttachedRequest) Reset() {
 	*x = ListAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10773,7 +10890,7 @@ func (x *ListAttachedRequest) String() string {
 func (*ListAttachedRequest) ProtoMessage() {}
 
 func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10786,7 +10903,7 @@ func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListAttachedRequest) GetNode() string {
@@ -10826,7 +10943,7 @@ type ListAttachedResponse struct {
 
 func (x *ListAttachedResponse) Reset() {
 	*x = ListAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10838,7 +10955,7 @@ func (x *ListAttachedResponse) String() string {
 func (*ListAttachedResponse) ProtoMessage() {}
 
 func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10851,7 +10968,7 @@ func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ListAttachedResponse) GetTasks() []*Task {
@@ -10880,7 +10997,7 @@ type ChangeAttachedRequest struct {
 
 func (x *ChangeAttachedRequest) Reset() {
 	*x = ChangeAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10892,7 +11009,7 @@ func (x *ChangeAttachedRequest) String() string {
 func (*ChangeAttachedRequest) ProtoMessage() {}
 
 func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10905,7 +11022,7 @@ func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ChangeAttachedRequest) GetNode() string {
@@ -11026,7 +11143,7 @@ type ChangeAttachedResponse struct {
 
 func (x *ChangeAttachedResponse) Reset() {
 	*x = ChangeAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11038,7 +11155,7 @@ func (x *ChangeAttachedResponse) String() string {
 func (*ChangeAttachedResponse) ProtoMessage() {}
 
 func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11051,7 +11168,7 @@ func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ChangeAttachedResponse) GetTask() *Task {
@@ -11079,7 +11196,7 @@ type OfferAddressRequest struct {
 
 func (x *OfferAddressRequest) Reset() {
 	*x = OfferAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11091,7 +11208,7 @@ func (x *OfferAddressRequest) String() string {
 func (*OfferAddressRequest) ProtoMessage() {}
 
 func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11104,7 +11221,7 @@ func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
 func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *OfferAddressRequest) GetNode() string {
@@ -11137,7 +11254,7 @@ type OfferAddressResponse struct {
 
 func (x *OfferAddressResponse) Reset() {
 	*x = OfferAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11149,7 +11266,7 @@ func (x *OfferAddressResponse) String() string {
 func (*OfferAddressResponse) ProtoMessage() {}
 
 func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11162,7 +11279,7 @@ func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
 func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *OfferAddressResponse) GetAddr() string {
@@ -11187,7 +11304,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11199,7 +11316,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11212,7 +11329,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Attached) GetId() string {
@@ -11266,7 +11383,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11278,7 +11395,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11291,7 +11408,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -11310,7 +11427,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11322,7 +11439,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11335,7 +11452,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -11354,7 +11471,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11366,7 +11483,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11379,7 +11496,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -11403,7 +11520,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11415,7 +11532,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11428,7 +11545,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -11482,7 +11599,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11494,7 +11611,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11507,7 +11624,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -11527,7 +11644,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11539,7 +11656,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11552,7 +11669,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -11577,7 +11694,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11589,7 +11706,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11602,7 +11719,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 type JoinNodeRequest struct {
@@ -11617,7 +11734,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11629,7 +11746,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11642,7 +11759,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -11687,7 +11804,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11699,7 +11816,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11712,7 +11829,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -11769,7 +11886,7 @@ type AdoptRequest struct {
 
 func (x *AdoptRequest) Reset() {
 	*x = AdoptRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11781,7 +11898,7 @@ func (x *AdoptRequest) String() string {
 func (*AdoptRequest) ProtoMessage() {}
 
 func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11794,7 +11911,7 @@ func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptRequest.ProtoReflect.Descriptor instead.
 func (*AdoptRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *AdoptRequest) GetNode() string {
@@ -11827,7 +11944,7 @@ type AdoptResponse struct {
 
 func (x *AdoptResponse) Reset() {
 	*x = AdoptResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11839,7 +11956,7 @@ func (x *AdoptResponse) String() string {
 func (*AdoptResponse) ProtoMessage() {}
 
 func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11852,7 +11969,7 @@ func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptResponse.ProtoReflect.Descriptor instead.
 func (*AdoptResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *AdoptResponse) GetTasks() []*Task {
@@ -11873,7 +11990,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11885,7 +12002,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11898,7 +12015,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -11926,7 +12043,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11938,7 +12055,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11951,7 +12068,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -11971,7 +12088,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11983,7 +12100,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11996,7 +12113,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -12024,7 +12141,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12036,7 +12153,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12049,7 +12166,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Lock) GetKey() string {
@@ -12076,7 +12193,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12088,7 +12205,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12101,7 +12218,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -12119,7 +12236,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12131,7 +12248,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12144,7 +12261,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 type ShowTokenRequest struct {
@@ -12156,7 +12273,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12168,7 +12285,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12181,7 +12298,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -12202,7 +12319,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12214,7 +12331,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12227,7 +12344,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -12260,7 +12377,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12272,7 +12389,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12285,7 +12402,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -12304,7 +12421,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12316,7 +12433,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12329,7 +12446,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -12347,7 +12464,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12359,7 +12476,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12372,7 +12489,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 type ShowCAResponse struct {
@@ -12388,7 +12505,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12400,7 +12517,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12413,7 +12530,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -12460,7 +12577,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12472,7 +12589,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12485,7 +12602,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -12504,7 +12621,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12516,7 +12633,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12529,7 +12646,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -12547,7 +12664,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12559,7 +12676,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12572,7 +12689,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 type RotateCAResponse struct {
@@ -12584,7 +12701,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12596,7 +12713,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12609,7 +12726,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -12628,7 +12745,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12640,7 +12757,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12653,7 +12770,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -12674,7 +12791,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12686,7 +12803,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12699,7 +12816,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -12732,7 +12849,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12744,7 +12861,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12757,7 +12874,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -12776,7 +12893,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12788,7 +12905,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12801,7 +12918,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -12823,7 +12940,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12835,7 +12952,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12848,7 +12965,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -12888,7 +13005,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12900,7 +13017,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12913,7 +13030,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -12936,7 +13053,7 @@ type ReplaceBlobRequest struct {
 
 func (x *ReplaceBlobRequest) Reset() {
 	*x = ReplaceBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12948,7 +13065,7 @@ func (x *ReplaceBlobRequest) String() string {
 func (*ReplaceBlobRequest) ProtoMessage() {}
 
 func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12961,7 +13078,7 @@ func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ReplaceBlobRequest) GetBlob() *Blob {
@@ -12987,7 +13104,7 @@ type ReplaceBlobResponse struct {
 
 func (x *ReplaceBlobResponse) Reset() {
 	*x = ReplaceBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12999,7 +13116,7 @@ func (x *ReplaceBlobResponse) String() string {
 func (*ReplaceBlobResponse) ProtoMessage() {}
 
 func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13012,7 +13129,7 @@ func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ReplaceBlobResponse) GetBlob() *Blob {
@@ -13032,7 +13149,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13044,7 +13161,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13057,7 +13174,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -13083,7 +13200,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13095,7 +13212,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13108,7 +13225,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -13128,7 +13245,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13140,7 +13257,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13153,7 +13270,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -13178,7 +13295,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13190,7 +13307,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13203,7 +13320,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 type TaskBlobsRequest struct {
@@ -13216,7 +13333,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13228,7 +13345,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13241,7 +13358,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -13267,7 +13384,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13279,7 +13396,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13292,7 +13409,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -13313,7 +13430,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13325,7 +13442,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13338,7 +13455,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *RenewLeasesRequest) GetNode() string {
@@ -13372,7 +13489,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13384,7 +13501,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13397,7 +13514,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []string {
@@ -13430,7 +13547,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13442,7 +13559,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13455,7 +13572,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
@@ -13518,7 +13635,7 @@ type CheckChangesRequest struct {
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13530,7 +13647,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13543,7 +13660,7 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
@@ -13562,7 +13679,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13574,7 +13691,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13587,7 +13704,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -13609,7 +13726,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13621,7 +13738,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13634,7 +13751,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -13693,7 +13810,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13705,7 +13822,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13718,7 +13835,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -13846,7 +13963,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13858,7 +13975,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13871,7 +13988,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -13913,7 +14030,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13925,7 +14042,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13938,7 +14055,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -14020,7 +14137,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14032,7 +14149,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14045,7 +14162,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -14326,7 +14443,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14338,7 +14455,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14351,7 +14468,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *HeldImage) GetName() string {
@@ -14392,7 +14509,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14404,7 +14521,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14417,7 +14534,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -14444,7 +14561,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14456,7 +14573,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14469,7 +14586,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -14495,7 +14612,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14507,7 +14624,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14520,7 +14637,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -14547,7 +14664,7 @@ type ImageNeed struct {
 
 func (x *ImageNeed) Reset() {
 	*x = ImageNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14559,7 +14676,7 @@ func (x *ImageNeed) String() string {
 func (*ImageNeed) ProtoMessage() {}
 
 func (x *ImageNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14572,7 +14689,7 @@ func (x *ImageNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageNeed.ProtoReflect.Descriptor instead.
 func (*ImageNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ImageNeed) GetKey() string {
@@ -14634,7 +14751,7 @@ type CheckImagesRequest struct {
 
 func (x *CheckImagesRequest) Reset() {
 	*x = CheckImagesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14646,7 +14763,7 @@ func (x *CheckImagesRequest) String() string {
 func (*CheckImagesRequest) ProtoMessage() {}
 
 func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14659,7 +14776,7 @@ func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesRequest.ProtoReflect.Descriptor instead.
 func (*CheckImagesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *CheckImagesRequest) GetNode() string {
@@ -14685,7 +14802,7 @@ type CheckImagesResponse struct {
 
 func (x *CheckImagesResponse) Reset() {
 	*x = CheckImagesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14697,7 +14814,7 @@ func (x *CheckImagesResponse) String() string {
 func (*CheckImagesResponse) ProtoMessage() {}
 
 func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14710,7 +14827,7 @@ func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesResponse.ProtoReflect.Descriptor instead.
 func (*CheckImagesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *CheckImagesResponse) GetNeeds() []*ImageNeed {
@@ -14728,7 +14845,7 @@ type ListImageNeedsRequest struct {
 
 func (x *ListImageNeedsRequest) Reset() {
 	*x = ListImageNeedsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14740,7 +14857,7 @@ func (x *ListImageNeedsRequest) String() string {
 func (*ListImageNeedsRequest) ProtoMessage() {}
 
 func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14753,7 +14870,7 @@ func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 type ListImageNeedsResponse struct {
@@ -14765,7 +14882,7 @@ type ListImageNeedsResponse struct {
 
 func (x *ListImageNeedsResponse) Reset() {
 	*x = ListImageNeedsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14777,7 +14894,7 @@ func (x *ListImageNeedsResponse) String() string {
 func (*ListImageNeedsResponse) ProtoMessage() {}
 
 func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14790,7 +14907,7 @@ func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ListImageNeedsResponse) GetNeeds() []*ImageNeed {
@@ -14812,7 +14929,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14824,7 +14941,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14837,7 +14954,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -14876,7 +14993,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14888,7 +15005,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14901,7 +15018,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -14967,7 +15084,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14979,7 +15096,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14992,7 +15109,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -15103,7 +15220,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15115,7 +15232,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15128,7 +15245,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -15256,7 +15373,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15268,7 +15385,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15281,7 +15398,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -15343,7 +15460,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15355,7 +15472,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15368,7 +15485,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -15399,7 +15516,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15411,7 +15528,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15424,7 +15541,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -15482,7 +15599,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15494,7 +15611,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15507,7 +15624,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -15554,7 +15671,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15566,7 +15683,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15579,7 +15696,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -15605,7 +15722,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15617,7 +15734,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15630,7 +15747,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -15704,7 +15821,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15716,7 +15833,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15729,7 +15846,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -15790,7 +15907,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15802,7 +15919,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15815,7 +15932,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -15834,7 +15951,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15846,7 +15963,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15859,7 +15976,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -15878,7 +15995,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15890,7 +16007,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15903,7 +16020,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -15926,7 +16043,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15938,7 +16055,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15951,7 +16068,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -15990,7 +16107,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16002,7 +16119,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16015,7 +16132,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 type FlowsResponse struct {
@@ -16028,7 +16145,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16040,7 +16157,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16053,7 +16170,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -16086,7 +16203,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16098,7 +16215,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16111,7 +16228,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -16185,7 +16302,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16197,7 +16314,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16210,7 +16327,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -16307,7 +16424,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16319,7 +16436,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16332,7 +16449,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -16358,7 +16475,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16370,7 +16487,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16383,7 +16500,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -16407,7 +16524,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16419,7 +16536,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16432,7 +16549,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -16496,7 +16613,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16508,7 +16625,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16521,7 +16638,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -16651,7 +16768,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16663,7 +16780,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16676,7 +16793,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 type TasksResponse struct {
@@ -16688,7 +16805,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16700,7 +16817,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16713,7 +16830,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -16733,7 +16850,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16745,7 +16862,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16758,7 +16875,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -16786,7 +16903,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16798,7 +16915,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16811,7 +16928,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -16863,7 +16980,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16875,7 +16992,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16888,7 +17005,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -17012,7 +17129,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17024,7 +17141,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17037,7 +17154,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -17055,7 +17172,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17067,7 +17184,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17080,7 +17197,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 type RegistryLoginRequest struct {
@@ -17092,7 +17209,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17104,7 +17221,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17117,7 +17234,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -17135,7 +17252,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17147,7 +17264,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17160,7 +17277,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 type VolumeKeepRequest struct {
@@ -17172,7 +17289,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17184,7 +17301,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17197,7 +17314,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -17215,7 +17332,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17227,7 +17344,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17240,7 +17357,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 type StatsRequest struct {
@@ -17253,7 +17370,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17265,7 +17382,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17278,7 +17395,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -17307,7 +17424,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17319,7 +17436,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17332,7 +17449,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -17372,7 +17489,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17384,7 +17501,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17397,7 +17514,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -17418,7 +17535,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17430,7 +17547,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17443,7 +17560,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -17483,7 +17600,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17495,7 +17612,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17508,7 +17625,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -17607,7 +17724,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17619,7 +17736,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17632,7 +17749,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -17657,7 +17774,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17669,7 +17786,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17682,7 +17799,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 type ExecResponse struct {
@@ -17699,7 +17816,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17711,7 +17828,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17724,7 +17841,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -17796,7 +17913,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17808,7 +17925,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17821,7 +17938,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -17874,7 +17991,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17886,7 +18003,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17899,7 +18016,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -17963,7 +18080,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17975,7 +18092,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17988,7 +18105,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *CopySource) GetPath() string {
@@ -18026,7 +18143,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18038,7 +18155,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18051,7 +18168,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -18126,7 +18243,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18138,7 +18255,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18151,7 +18268,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -18245,7 +18362,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18257,7 +18374,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18270,7 +18387,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *ForwardRequest) GetTask() string {
@@ -18312,7 +18429,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18324,7 +18441,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18337,7 +18454,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -18365,7 +18482,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18377,7 +18494,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18390,7 +18507,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -18422,7 +18539,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18434,7 +18551,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18447,7 +18564,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
 }
 
 type PauseRequest struct {
@@ -18460,7 +18577,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18472,7 +18589,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18485,7 +18602,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -18510,7 +18627,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18522,7 +18639,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18535,7 +18652,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
 }
 
 type LimitRequest struct {
@@ -18548,7 +18665,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18560,7 +18677,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18573,7 +18690,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -18598,7 +18715,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18610,7 +18727,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18623,7 +18740,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
 }
 
 type ChangesRequest struct {
@@ -18635,7 +18752,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18647,7 +18764,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18660,7 +18777,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -18679,7 +18796,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18691,7 +18808,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18704,7 +18821,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -18723,7 +18840,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18735,7 +18852,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18748,7 +18865,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -18767,7 +18884,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18779,7 +18896,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18792,7 +18909,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -18816,7 +18933,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18828,7 +18945,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18841,7 +18958,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -18895,7 +19012,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18907,7 +19024,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18920,7 +19037,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -18940,7 +19057,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18952,7 +19069,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18965,7 +19082,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -18991,7 +19108,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19003,7 +19120,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19016,7 +19133,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -19035,7 +19152,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19047,7 +19164,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19060,7 +19177,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -19079,7 +19196,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19091,7 +19208,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19104,7 +19221,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -19122,7 +19239,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19134,7 +19251,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19147,7 +19264,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
 }
 
 type SaveSnapshotResponse struct {
@@ -19159,7 +19276,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19171,7 +19288,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19184,7 +19301,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -19211,7 +19328,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19223,7 +19340,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19236,7 +19353,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *Image) GetName() string {
@@ -19310,7 +19427,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19322,7 +19439,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19335,7 +19452,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
 }
 
 type ImageListResponse struct {
@@ -19348,7 +19465,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19360,7 +19477,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19373,7 +19490,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -19401,7 +19518,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19413,7 +19530,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19426,7 +19543,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -19463,7 +19580,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19475,7 +19592,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19488,7 +19605,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -19539,7 +19656,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19551,7 +19668,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19564,7 +19681,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -19605,7 +19722,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19617,7 +19734,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19630,7 +19747,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -19658,7 +19775,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19670,7 +19787,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19683,7 +19800,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -19717,7 +19834,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19729,7 +19846,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19742,7 +19859,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -19773,7 +19890,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19785,7 +19902,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19798,7 +19915,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -19840,7 +19957,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19852,7 +19969,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19865,7 +19982,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -19899,7 +20016,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19911,7 +20028,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19924,7 +20041,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -19953,7 +20070,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19965,7 +20082,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19978,7 +20095,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -20018,7 +20135,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20030,7 +20147,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20043,7 +20160,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -20063,7 +20180,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20075,7 +20192,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20088,7 +20205,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -20115,7 +20232,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20127,7 +20244,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20140,7 +20257,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -20166,7 +20283,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20178,7 +20295,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20191,7 +20308,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -20212,7 +20329,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20224,7 +20341,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20237,7 +20354,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -20262,7 +20379,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20274,7 +20391,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20287,7 +20404,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
 }
 
 type ImageSaveRequest struct {
@@ -20299,7 +20416,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20311,7 +20428,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20324,7 +20441,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -20343,7 +20460,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20355,7 +20472,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20368,7 +20485,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -20390,7 +20507,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20402,7 +20519,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20415,7 +20532,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -20459,7 +20576,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20471,7 +20588,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20484,7 +20601,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -20533,7 +20650,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20545,7 +20662,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20558,7 +20675,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -20600,7 +20717,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20612,7 +20729,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20625,7 +20742,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
 }
 
 func (x *Volume) GetName() string {
@@ -20708,7 +20825,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20720,7 +20837,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20733,7 +20850,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
 }
 
 func (x *VolumeListRequest) GetNeeds() bool {
@@ -20763,7 +20880,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20775,7 +20892,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20788,7 +20905,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -20838,7 +20955,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20850,7 +20967,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20863,7 +20980,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -20903,7 +21020,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20915,7 +21032,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20928,7 +21045,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -20948,7 +21065,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20960,7 +21077,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20973,7 +21090,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -20998,7 +21115,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21010,7 +21127,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21023,7 +21140,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
 }
 
 type VolumeExportRequest struct {
@@ -21036,7 +21153,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21048,7 +21165,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21061,7 +21178,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -21090,7 +21207,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21102,7 +21219,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21115,7 +21232,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -21156,7 +21273,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21168,7 +21285,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21181,7 +21298,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -21206,7 +21323,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21218,7 +21335,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21231,7 +21348,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
 }
 
 type VolumeReadRequest struct {
@@ -21247,7 +21364,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21259,7 +21376,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21272,7 +21389,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -21320,7 +21437,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21332,7 +21449,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21345,7 +21462,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -21374,7 +21491,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21386,7 +21503,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21399,7 +21516,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -21433,7 +21550,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21445,7 +21562,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21458,7 +21575,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -21476,7 +21593,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21488,7 +21605,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21501,7 +21618,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
 }
 
 type InfoRequest struct {
@@ -21512,7 +21629,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21524,7 +21641,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21537,7 +21654,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
 }
 
 type InfoResponse struct {
@@ -21577,7 +21694,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21589,7 +21706,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21602,7 +21719,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -21815,7 +21932,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21827,7 +21944,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21840,7 +21957,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
 }
 
 func (x *Machine) GetSystem() string {
@@ -21899,7 +22016,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21911,7 +22028,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21924,7 +22041,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -22019,7 +22136,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22031,7 +22148,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22044,7 +22161,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -22114,7 +22231,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22126,7 +22243,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22139,7 +22256,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -22215,7 +22332,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22227,7 +22344,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22240,7 +22357,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -22266,7 +22383,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22278,7 +22395,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22291,7 +22408,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -22309,7 +22426,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22321,7 +22438,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22334,7 +22451,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
 }
 
 type DoctorRequest struct {
@@ -22345,7 +22462,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22357,7 +22474,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22370,7 +22487,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
 }
 
 type DoctorResponse struct {
@@ -22383,7 +22500,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22395,7 +22512,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22408,7 +22525,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -22437,7 +22554,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22449,7 +22566,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22462,7 +22579,7 @@ func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyCertificatesResponse_Host.ProtoReflect.Descriptor instead.
 func (*ProxyCertificatesResponse_Host) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{33, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{34, 0}
 }
 
 func (x *ProxyCertificatesResponse_Host) GetName() string {
@@ -22504,7 +22621,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22516,7 +22633,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22529,7 +22646,7 @@ func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message 
 
 // Deprecated: Use ProxyChallengesResponse_Challenge.ProtoReflect.Descriptor instead.
 func (*ProxyChallengesResponse_Challenge) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{35, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{36, 0}
 }
 
 func (x *ProxyChallengesResponse_Challenge) GetHost() string {
@@ -22563,7 +22680,7 @@ type NameScope_Private struct {
 
 func (x *NameScope_Private) Reset() {
 	*x = NameScope_Private{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22575,7 +22692,7 @@ func (x *NameScope_Private) String() string {
 func (*NameScope_Private) ProtoMessage() {}
 
 func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22588,7 +22705,7 @@ func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameScope_Private.ProtoReflect.Descriptor instead.
 func (*NameScope_Private) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45, 0}
 }
 
 func (x *NameScope_Private) GetNetwork() string {
@@ -22615,7 +22732,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22627,7 +22744,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22640,7 +22757,7 @@ func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus_Obstacle.ProtoReflect.Descriptor instead.
 func (*AddressStatus_Obstacle) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103, 0}
 }
 
 func (x *AddressStatus_Obstacle) GetNode() string {
@@ -22669,7 +22786,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22681,7 +22798,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22694,7 +22811,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -22737,7 +22854,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22749,7 +22866,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22762,7 +22879,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -22803,7 +22920,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22815,7 +22932,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22828,7 +22945,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198, 0}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -22856,7 +22973,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22868,7 +22985,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22881,7 +22998,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200, 4}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201, 4}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -22915,13 +23032,14 @@ type CheckEndpointsRequest_Claim struct {
 	Network       string                 `protobuf:"bytes,5,opt,name=network,proto3" json:"network,omitempty"` // ID
 	Addrs         []string               `protobuf:"bytes,6,rep,name=addrs,proto3" json:"addrs,omitempty"`
 	Aliases       []string               `protobuf:"bytes,7,rep,name=aliases,proto3" json:"aliases,omitempty"`
+	Tenure        uint64                 `protobuf:"varint,8,opt,name=tenure,proto3" json:"tenure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22933,7 +23051,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22946,7 +23064,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -22998,6 +23116,13 @@ func (x *CheckEndpointsRequest_Claim) GetAliases() []string {
 	return nil
 }
 
+func (x *CheckEndpointsRequest_Claim) GetTenure() uint64 {
+	if x != nil {
+		return x.Tenure
+	}
+	return 0
+}
+
 // Queued are the replicas of a service that leave a drained node in turn, without a volume.
 type ListVolumesResponse_Queued struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -23011,7 +23136,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23023,7 +23148,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23036,7 +23161,7 @@ func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Queued.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Queued) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217, 0}
 }
 
 func (x *ListVolumesResponse_Queued) GetService() string {
@@ -23083,7 +23208,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23095,7 +23220,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23108,7 +23233,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217, 1}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -23160,7 +23285,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23172,7 +23297,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23185,7 +23310,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -23234,7 +23359,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23246,7 +23371,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23259,7 +23384,7 @@ func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Guard.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Guard) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221, 0}
 }
 
 func (x *SyncVolumesResponse_Guard) GetName() string {
@@ -23289,7 +23414,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23301,7 +23426,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23314,7 +23439,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221, 1}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -23360,7 +23485,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23372,7 +23497,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23385,7 +23510,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -23452,7 +23577,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23464,7 +23589,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23477,7 +23602,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -23529,7 +23654,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23541,7 +23666,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23554,7 +23679,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -23611,7 +23736,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23623,7 +23748,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23636,7 +23761,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -23697,7 +23822,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23709,7 +23834,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23722,7 +23847,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -23886,7 +24011,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23898,7 +24023,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23911,7 +24036,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -23955,7 +24080,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23967,7 +24092,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23980,7 +24105,7 @@ func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Machine.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246, 2}
 }
 
 func (x *StatsResponse_Machine) GetCpus() uint32 {
@@ -24029,7 +24154,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24041,7 +24166,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24054,7 +24179,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -24091,7 +24216,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24103,7 +24228,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24116,7 +24241,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -24177,7 +24302,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24189,7 +24314,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24202,7 +24327,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -24320,7 +24445,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24332,7 +24457,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24345,7 +24470,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -24377,7 +24502,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24389,7 +24514,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24402,7 +24527,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -24464,7 +24589,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24476,7 +24601,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24489,7 +24614,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -24520,7 +24645,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24532,7 +24657,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24545,7 +24670,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -24605,7 +24730,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24617,7 +24742,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24630,7 +24755,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -24739,13 +24864,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04keep\x18\x01 \x01(\x04R\x04keep\x12\x10\n" +
 	"\x03use\x18\x02 \x01(\x04R\x03use\x12\x16\n" +
 	"\x06newest\x18\x03 \x01(\x04R\x06newest\x12\x19\n" +
-	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\"\x85\x01\n" +
+	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\"\xc0\x01\n" +
 	"\x11NetworkAttachment\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x18\n" +
 	"\aaliases\x18\x02 \x03(\tR\aaliases\x12\x14\n" +
 	"\x05addrs\x18\x03 \x03(\tR\x05addrs\x12\x14\n" +
 	"\x05iface\x18\x04 \x01(\tR\x05iface\x12\x10\n" +
-	"\x03mac\x18\x05 \x01(\tR\x03mac\"A\n" +
+	"\x03mac\x18\x05 \x01(\tR\x03mac\x12#\n" +
+	"\rreplica_addrs\x18\x06 \x03(\tR\freplicaAddrs\x12\x14\n" +
+	"\x05spare\x18\a \x03(\tR\x05spare\"A\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
@@ -24909,7 +25036,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04mode\x18\x04 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04addr\x18\x05 \x01(\tR\x04addr\x12\x10\n" +
 	"\x03nat\x18\x06 \x01(\bR\x03nat\x12\x1a\n" +
-	"\bfloating\x18\a \x01(\tR\bfloating\"\xef\b\n" +
+	"\bfloating\x18\a \x01(\tR\bfloating\"\x9a\t\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\x06labels\x18\x02 \x03(\v2!.shoal.v1.ServiceSpec.LabelsEntryR\x06labels\x12\x1a\n" +
@@ -24943,10 +25070,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\abalance\x18\x1e \x01(\v2\x11.shoal.v1.BalanceR\abalance\x12\x16\n" +
 	"\x06attach\x18\x1f \x03(\tR\x06attach\x12*\n" +
 	"\x11on_missing_volume\x18  \x01(\tR\x0fonMissingVolume\x12\x16\n" +
-	"\x06egress\x18F \x01(\tR\x06egress\x1a9\n" +
+	"\x06egress\x18F \x01(\tR\x06egress\x12)\n" +
+	"\x10stable_addresses\x18d \x01(\tR\x0fstableAddresses\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbf\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"O\n" +
+	"\tSlotAddrs\x12\x12\n" +
+	"\x04slot\x18\x01 \x01(\x05R\x04slot\x12\x18\n" +
+	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x14\n" +
+	"\x05addrs\x18\x03 \x03(\tR\x05addrs\"\xbf\x01\n" +
 	"\x05Route\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
@@ -25110,7 +25242,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05cause\x18\x06 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\"6\n" +
 	"\x04VIPs\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
-	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xdb\x05\n" +
+	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xd3\x06\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x04spec\x18\x02 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\"\n" +
@@ -25136,7 +25268,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"updated_ms\x18\x12 \x01(\x03R\tupdatedMs\x12!\n" +
 	"\fmore_ingress\x18Z \x03(\tR\vmoreIngress\x12)\n" +
-	"\x05names\x18[ \x01(\v2\x13.shoal.v1.NameScopeR\x05names\"\xa5\x01\n" +
+	"\x05names\x18[ \x01(\v2\x13.shoal.v1.NameScopeR\x05names\x12\x16\n" +
+	"\x06stable\x18d \x01(\bR\x06stable\x122\n" +
+	"\n" +
+	"slot_addrs\x18e \x03(\v2\x13.shoal.v1.SlotAddrsR\tslotAddrs\x12*\n" +
+	"\x11stable_by_default\x18f \x01(\bR\x0fstableByDefault\"\xa5\x01\n" +
 	"\tNameScope\x12\x14\n" +
 	"\x05stack\x18\x01 \x01(\tR\x05stack\x125\n" +
 	"\aprivate\x18\x02 \x03(\v2\x1b.shoal.v1.NameScope.PrivateR\aprivate\x12\x12\n" +
@@ -25162,7 +25298,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\tNodeFault\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12%\n" +
-	"\x05cause\x18\x03 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\"\xf6\x01\n" +
+	"\x05cause\x18\x03 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\"\x8e\x02\n" +
 	"\n" +
 	"Attachment\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
@@ -25175,7 +25311,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x03mac\x18\b \x01(\tR\x03mac\x12\x18\n" +
 	"\aservice\x18\t \x01(\tR\aservice\x12\x14\n" +
 	"\x05links\x18\n" +
-	" \x03(\tR\x05links\"\xb7\x02\n" +
+	" \x03(\tR\x05links\x12\x16\n" +
+	"\x06tenure\x18\v \x01(\x04R\x06tenure\"\xb7\x02\n" +
 	"\n" +
 	"TaskStatus\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x18\n" +
@@ -26012,10 +26149,10 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0eReportResponse\x12\x1f\n" +
 	"\vwant_images\x18\x01 \x01(\bR\n" +
 	"wantImages\x12#\n" +
-	"\rvolumes_index\x18\x02 \x01(\x04R\fvolumesIndex\"\x9d\x02\n" +
+	"\rvolumes_index\x18\x02 \x01(\x04R\fvolumesIndex\"\xb5\x02\n" +
 	"\x15CheckEndpointsRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12=\n" +
-	"\x06claims\x18\x02 \x03(\v2%.shoal.v1.CheckEndpointsRequest.ClaimR\x06claims\x1a\xb0\x01\n" +
+	"\x06claims\x18\x02 \x03(\v2%.shoal.v1.CheckEndpointsRequest.ClaimR\x06claims\x1a\xc8\x01\n" +
 	"\x05Claim\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12\x1b\n" +
@@ -26023,7 +26160,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\aservice\x18\x04 \x01(\tR\aservice\x12\x18\n" +
 	"\anetwork\x18\x05 \x01(\tR\anetwork\x12\x14\n" +
 	"\x05addrs\x18\x06 \x03(\tR\x05addrs\x12\x18\n" +
-	"\aaliases\x18\a \x03(\tR\aaliases\".\n" +
+	"\aaliases\x18\a \x03(\tR\aaliases\x12\x16\n" +
+	"\x06tenure\x18\b \x01(\x04R\x06tenure\".\n" +
 	"\x16CheckEndpointsResponse\x12\x14\n" +
 	"\x05wrong\x18\x01 \x03(\rR\x05wrong\"\xa1\x01\n" +
 	"\tImageNeed\x12\x10\n" +
@@ -26949,7 +27087,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 395)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 396)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -26969,392 +27107,393 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*HealthCheck)(nil),                       // 15: shoal.v1.HealthCheck
 	(*Port)(nil),                              // 16: shoal.v1.Port
 	(*ServiceSpec)(nil),                       // 17: shoal.v1.ServiceSpec
-	(*Route)(nil),                             // 18: shoal.v1.Route
-	(*Proxy)(nil),                             // 19: shoal.v1.Proxy
-	(*Issuer)(nil),                            // 20: shoal.v1.Issuer
-	(*RouteInfo)(nil),                         // 21: shoal.v1.RouteInfo
-	(*CertificateInfo)(nil),                   // 22: shoal.v1.CertificateInfo
-	(*ListRoutesRequest)(nil),                 // 23: shoal.v1.ListRoutesRequest
-	(*ListRoutesResponse)(nil),                // 24: shoal.v1.ListRoutesResponse
-	(*RenewRouteRequest)(nil),                 // 25: shoal.v1.RenewRouteRequest
-	(*RenewRouteResponse)(nil),                // 26: shoal.v1.RenewRouteResponse
-	(*ShowProxyRequest)(nil),                  // 27: shoal.v1.ShowProxyRequest
-	(*ShowProxyResponse)(nil),                 // 28: shoal.v1.ShowProxyResponse
-	(*UpdateProxyRequest)(nil),                // 29: shoal.v1.UpdateProxyRequest
-	(*UpdateProxyResponse)(nil),               // 30: shoal.v1.UpdateProxyResponse
-	(*ShowRouteCARequest)(nil),                // 31: shoal.v1.ShowRouteCARequest
-	(*ShowRouteCAResponse)(nil),               // 32: shoal.v1.ShowRouteCAResponse
-	(*ProxyCertificatesRequest)(nil),          // 33: shoal.v1.ProxyCertificatesRequest
-	(*ProxyCertificatesResponse)(nil),         // 34: shoal.v1.ProxyCertificatesResponse
-	(*ProxyChallengesRequest)(nil),            // 35: shoal.v1.ProxyChallengesRequest
-	(*ProxyChallengesResponse)(nil),           // 36: shoal.v1.ProxyChallengesResponse
-	(*Balance)(nil),                           // 37: shoal.v1.Balance
-	(*UpdateConfig)(nil),                      // 38: shoal.v1.UpdateConfig
-	(*Canary)(nil),                            // 39: shoal.v1.Canary
-	(*CanaryCounts)(nil),                      // 40: shoal.v1.CanaryCounts
-	(*CanaryRequest)(nil),                     // 41: shoal.v1.CanaryRequest
-	(*UpdateStatus)(nil),                      // 42: shoal.v1.UpdateStatus
-	(*VIPs)(nil),                              // 43: shoal.v1.VIPs
-	(*Service)(nil),                           // 44: shoal.v1.Service
-	(*NameScope)(nil),                         // 45: shoal.v1.NameScope
-	(*Cause)(nil),                             // 46: shoal.v1.Cause
-	(*Finding)(nil),                           // 47: shoal.v1.Finding
-	(*NodeFault)(nil),                         // 48: shoal.v1.NodeFault
-	(*Attachment)(nil),                        // 49: shoal.v1.Attachment
-	(*TaskStatus)(nil),                        // 50: shoal.v1.TaskStatus
-	(*Stopping)(nil),                          // 51: shoal.v1.Stopping
-	(*Task)(nil),                              // 52: shoal.v1.Task
-	(*CutOff)(nil),                            // 53: shoal.v1.CutOff
-	(*NodeInfo)(nil),                          // 54: shoal.v1.NodeInfo
-	(*Cluster)(nil),                           // 55: shoal.v1.Cluster
-	(*ClusterSettings)(nil),                   // 56: shoal.v1.ClusterSettings
-	(*ShowClusterRequest)(nil),                // 57: shoal.v1.ShowClusterRequest
-	(*ShowClusterResponse)(nil),               // 58: shoal.v1.ShowClusterResponse
-	(*SetAutolockRequest)(nil),                // 59: shoal.v1.SetAutolockRequest
-	(*SetAutolockResponse)(nil),               // 60: shoal.v1.SetAutolockResponse
-	(*UpdateClusterRequest)(nil),              // 61: shoal.v1.UpdateClusterRequest
-	(*UpdateClusterResponse)(nil),             // 62: shoal.v1.UpdateClusterResponse
-	(*ChangeOwnTaskRequest)(nil),              // 63: shoal.v1.ChangeOwnTaskRequest
-	(*ChangeOwnTaskResponse)(nil),             // 64: shoal.v1.ChangeOwnTaskResponse
-	(*User)(nil),                              // 65: shoal.v1.User
-	(*CredentialRequest)(nil),                 // 66: shoal.v1.CredentialRequest
-	(*UserKey)(nil),                           // 67: shoal.v1.UserKey
-	(*CreateUserRequest)(nil),                 // 68: shoal.v1.CreateUserRequest
-	(*CreateUserResponse)(nil),                // 69: shoal.v1.CreateUserResponse
-	(*UpdateUserRequest)(nil),                 // 70: shoal.v1.UpdateUserRequest
-	(*UpdateUserResponse)(nil),                // 71: shoal.v1.UpdateUserResponse
-	(*ListUsersRequest)(nil),                  // 72: shoal.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),                 // 73: shoal.v1.ListUsersResponse
-	(*RemoveUserRequest)(nil),                 // 74: shoal.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),                // 75: shoal.v1.RemoveUserResponse
-	(*AcceptInvitationRequest)(nil),           // 76: shoal.v1.AcceptInvitationRequest
-	(*RenewLoginRequest)(nil),                 // 77: shoal.v1.RenewLoginRequest
-	(*Login)(nil),                             // 78: shoal.v1.Login
-	(*ShowLoginRequest)(nil),                  // 79: shoal.v1.ShowLoginRequest
-	(*ShowLoginResponse)(nil),                 // 80: shoal.v1.ShowLoginResponse
-	(*ShowPageTokenRequest)(nil),              // 81: shoal.v1.ShowPageTokenRequest
-	(*ShowPageTokenResponse)(nil),             // 82: shoal.v1.ShowPageTokenResponse
-	(*CheckPageTokenRequest)(nil),             // 83: shoal.v1.CheckPageTokenRequest
-	(*CheckPageTokenResponse)(nil),            // 84: shoal.v1.CheckPageTokenResponse
-	(*Actor)(nil),                             // 85: shoal.v1.Actor
-	(*AuditEntry)(nil),                        // 86: shoal.v1.AuditEntry
-	(*ListAuditRequest)(nil),                  // 87: shoal.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),                 // 88: shoal.v1.ListAuditResponse
-	(*RecordAuditRequest)(nil),                // 89: shoal.v1.RecordAuditRequest
-	(*RecordAuditResponse)(nil),               // 90: shoal.v1.RecordAuditResponse
-	(*AuthorizeRequest)(nil),                  // 91: shoal.v1.AuthorizeRequest
-	(*AuthorizeResponse)(nil),                 // 92: shoal.v1.AuthorizeResponse
-	(*ImageRights)(nil),                       // 93: shoal.v1.ImageRights
-	(*ReadViewRequest)(nil),                   // 94: shoal.v1.ReadViewRequest
-	(*ReadViewResponse)(nil),                  // 95: shoal.v1.ReadViewResponse
-	(*CreateNetworkRequest)(nil),              // 96: shoal.v1.CreateNetworkRequest
-	(*CreateNetworkResponse)(nil),             // 97: shoal.v1.CreateNetworkResponse
-	(*ListNetworksRequest)(nil),               // 98: shoal.v1.ListNetworksRequest
-	(*ListNetworksResponse)(nil),              // 99: shoal.v1.ListNetworksResponse
-	(*RemoveNetworkRequest)(nil),              // 100: shoal.v1.RemoveNetworkRequest
-	(*RemoveNetworkResponse)(nil),             // 101: shoal.v1.RemoveNetworkResponse
-	(*Address)(nil),                           // 102: shoal.v1.Address
-	(*AddressStatus)(nil),                     // 103: shoal.v1.AddressStatus
-	(*AddressState)(nil),                      // 104: shoal.v1.AddressState
-	(*CreateAddressRequest)(nil),              // 105: shoal.v1.CreateAddressRequest
-	(*CreateAddressResponse)(nil),             // 106: shoal.v1.CreateAddressResponse
-	(*UpdateAddressRequest)(nil),              // 107: shoal.v1.UpdateAddressRequest
-	(*UpdateAddressResponse)(nil),             // 108: shoal.v1.UpdateAddressResponse
-	(*MoveAddressRequest)(nil),                // 109: shoal.v1.MoveAddressRequest
-	(*MoveAddressResponse)(nil),               // 110: shoal.v1.MoveAddressResponse
-	(*ListAddressesRequest)(nil),              // 111: shoal.v1.ListAddressesRequest
-	(*ListAddressesResponse)(nil),             // 112: shoal.v1.ListAddressesResponse
-	(*RemoveAddressRequest)(nil),              // 113: shoal.v1.RemoveAddressRequest
-	(*RemoveAddressResponse)(nil),             // 114: shoal.v1.RemoveAddressResponse
-	(*ConnectNetworkRequest)(nil),             // 115: shoal.v1.ConnectNetworkRequest
-	(*ConnectNetworkResponse)(nil),            // 116: shoal.v1.ConnectNetworkResponse
-	(*DisconnectNetworkRequest)(nil),          // 117: shoal.v1.DisconnectNetworkRequest
-	(*DisconnectNetworkResponse)(nil),         // 118: shoal.v1.DisconnectNetworkResponse
-	(*WatchRequest)(nil),                      // 119: shoal.v1.WatchRequest
-	(*WatchResponse)(nil),                     // 120: shoal.v1.WatchResponse
-	(*EventsRequest)(nil),                     // 121: shoal.v1.EventsRequest
-	(*Event)(nil),                             // 122: shoal.v1.Event
-	(*CreateServiceRequest)(nil),              // 123: shoal.v1.CreateServiceRequest
-	(*CreateServiceResponse)(nil),             // 124: shoal.v1.CreateServiceResponse
-	(*UpdateServiceRequest)(nil),              // 125: shoal.v1.UpdateServiceRequest
-	(*UpdateServiceResponse)(nil),             // 126: shoal.v1.UpdateServiceResponse
-	(*ListServicesRequest)(nil),               // 127: shoal.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),              // 128: shoal.v1.ListServicesResponse
-	(*RemoveServiceRequest)(nil),              // 129: shoal.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),             // 130: shoal.v1.RemoveServiceResponse
-	(*CreateTaskRequest)(nil),                 // 131: shoal.v1.CreateTaskRequest
-	(*CreateTaskResponse)(nil),                // 132: shoal.v1.CreateTaskResponse
-	(*ListTasksRequest)(nil),                  // 133: shoal.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),                 // 134: shoal.v1.ListTasksResponse
-	(*StopTaskRequest)(nil),                   // 135: shoal.v1.StopTaskRequest
-	(*StopTaskResponse)(nil),                  // 136: shoal.v1.StopTaskResponse
-	(*StartTaskRequest)(nil),                  // 137: shoal.v1.StartTaskRequest
-	(*StartTaskResponse)(nil),                 // 138: shoal.v1.StartTaskResponse
-	(*RenameTaskRequest)(nil),                 // 139: shoal.v1.RenameTaskRequest
-	(*RenameTaskResponse)(nil),                // 140: shoal.v1.RenameTaskResponse
-	(*UpdateTaskRequest)(nil),                 // 141: shoal.v1.UpdateTaskRequest
-	(*ListAttachableRequest)(nil),             // 142: shoal.v1.ListAttachableRequest
-	(*ListAttachableResponse)(nil),            // 143: shoal.v1.ListAttachableResponse
-	(*ListAttachedRequest)(nil),               // 144: shoal.v1.ListAttachedRequest
-	(*ListAttachedResponse)(nil),              // 145: shoal.v1.ListAttachedResponse
-	(*ChangeAttachedRequest)(nil),             // 146: shoal.v1.ChangeAttachedRequest
-	(*ChangeAttachedResponse)(nil),            // 147: shoal.v1.ChangeAttachedResponse
-	(*OfferAddressRequest)(nil),               // 148: shoal.v1.OfferAddressRequest
-	(*OfferAddressResponse)(nil),              // 149: shoal.v1.OfferAddressResponse
-	(*Attached)(nil),                          // 150: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),                // 151: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),                  // 152: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),                 // 153: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),                 // 154: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),                // 155: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),                 // 156: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),                // 157: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),                   // 158: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),                  // 159: shoal.v1.JoinNodeResponse
-	(*AdoptRequest)(nil),                      // 160: shoal.v1.AdoptRequest
-	(*AdoptResponse)(nil),                     // 161: shoal.v1.AdoptResponse
-	(*Certificate)(nil),                       // 162: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),           // 163: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),          // 164: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                              // 165: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),                  // 166: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),                 // 167: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),                  // 168: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),                 // 169: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),                // 170: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),               // 171: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),                     // 172: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),                    // 173: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),                  // 174: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),                 // 175: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),                   // 176: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),                  // 177: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),               // 178: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),              // 179: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),                 // 180: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),                // 181: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),                 // 182: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),                // 183: shoal.v1.UpdateBlobResponse
-	(*ReplaceBlobRequest)(nil),                // 184: shoal.v1.ReplaceBlobRequest
-	(*ReplaceBlobResponse)(nil),               // 185: shoal.v1.ReplaceBlobResponse
-	(*ListBlobsRequest)(nil),                  // 186: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),                 // 187: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),                 // 188: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),                // 189: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),                  // 190: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),                 // 191: shoal.v1.TaskBlobsResponse
-	(*RenewLeasesRequest)(nil),                // 192: shoal.v1.RenewLeasesRequest
-	(*RenewLeasesResponse)(nil),               // 193: shoal.v1.RenewLeasesResponse
-	(*Change)(nil),                            // 194: shoal.v1.Change
-	(*CheckChangesRequest)(nil),               // 195: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),              // 196: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),                // 197: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),               // 198: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                             // 199: shoal.v1.Trust
-	(*GossipKey)(nil),                         // 200: shoal.v1.GossipKey
-	(*ReportRequest)(nil),                     // 201: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                         // 202: shoal.v1.HeldImage
-	(*ReportResponse)(nil),                    // 203: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),             // 204: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),            // 205: shoal.v1.CheckEndpointsResponse
-	(*ImageNeed)(nil),                         // 206: shoal.v1.ImageNeed
-	(*CheckImagesRequest)(nil),                // 207: shoal.v1.CheckImagesRequest
-	(*CheckImagesResponse)(nil),               // 208: shoal.v1.CheckImagesResponse
-	(*ListImageNeedsRequest)(nil),             // 209: shoal.v1.ListImageNeedsRequest
-	(*ListImageNeedsResponse)(nil),            // 210: shoal.v1.ListImageNeedsResponse
-	(*FindImageRequest)(nil),                  // 211: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),                 // 212: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                        // 213: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                        // 214: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),                     // 215: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),                // 216: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),               // 217: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),                 // 218: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),                // 219: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),                // 220: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),               // 221: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),                   // 222: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),                  // 223: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),                 // 224: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),                // 225: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                      // 226: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),                     // 227: shoal.v1.FlowsResponse
-	(*Flow)(nil),                              // 228: shoal.v1.Flow
-	(*TraceRequest)(nil),                      // 229: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                      // 230: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),                     // 231: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                       // 232: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),                     // 233: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                      // 234: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),                     // 235: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),                 // 236: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),                // 237: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                         // 238: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),                // 239: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),               // 240: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),              // 241: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),             // 242: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),                 // 243: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),                // 244: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                      // 245: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),                     // 246: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),                     // 247: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),                    // 248: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                       // 249: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),                     // 250: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),                    // 251: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                      // 252: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                       // 253: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                      // 254: shoal.v1.LogsResponse
-	(*CopySource)(nil),                        // 255: shoal.v1.CopySource
-	(*CopyRequest)(nil),                       // 256: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                      // 257: shoal.v1.CopyResponse
-	(*ForwardRequest)(nil),                    // 258: shoal.v1.ForwardRequest
-	(*ForwardResponse)(nil),                   // 259: shoal.v1.ForwardResponse
-	(*KillRequest)(nil),                       // 260: shoal.v1.KillRequest
-	(*KillResponse)(nil),                      // 261: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                      // 262: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),                     // 263: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                      // 264: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),                     // 265: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),                    // 266: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),                   // 267: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),                     // 268: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),                    // 269: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),                     // 270: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),                    // 271: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                        // 272: shoal.v1.TopRequest
-	(*TopResponse)(nil),                       // 273: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                       // 274: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                      // 275: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),               // 276: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),              // 277: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                             // 278: shoal.v1.Image
-	(*ImageListRequest)(nil),                  // 279: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),                 // 280: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),                  // 281: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),                 // 282: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),                     // 283: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),                  // 284: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),                 // 285: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),               // 286: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),              // 287: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),                // 288: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),                 // 289: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),               // 290: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),               // 291: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),              // 292: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),                  // 293: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),                 // 294: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),                   // 295: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),                  // 296: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),                  // 297: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),                 // 298: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),                 // 299: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),                  // 300: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),                 // 301: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                            // 302: shoal.v1.Volume
-	(*VolumeListRequest)(nil),                 // 303: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 304: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 305: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 306: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 307: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 308: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 309: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 310: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 311: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 312: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 313: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 314: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),            // 315: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 316: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 317: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 318: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 319: shoal.v1.InfoResponse
-	(*Machine)(nil),                           // 320: shoal.v1.Machine
-	(*InitRequest)(nil),                       // 321: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 322: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 323: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 324: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 325: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 326: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 327: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 328: shoal.v1.DoctorResponse
-	nil,                                       // 329: shoal.v1.Network.LabelsEntry
-	nil,                                       // 330: shoal.v1.Network.OptionsEntry
-	nil,                                       // 331: shoal.v1.Network.ReservedEntry
-	nil,                                       // 332: shoal.v1.Network.IpamOptionsEntry
-	nil,                                       // 333: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 334: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 335: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 336: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 337: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 338: shoal.v1.ServiceSpec.LabelsEntry
-	(*ProxyCertificatesResponse_Host)(nil),    // 339: shoal.v1.ProxyCertificatesResponse.Host
-	nil,                                       // 340: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	(*ProxyChallengesResponse_Challenge)(nil), // 341: shoal.v1.ProxyChallengesResponse.Challenge
-	(*NameScope_Private)(nil),                 // 342: shoal.v1.NameScope.Private
-	nil,                                       // 343: shoal.v1.Cause.ArgsEntry
-	nil,                                       // 344: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                       // 345: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                       // 346: shoal.v1.User.QuotaEntry
-	nil,                                       // 347: shoal.v1.User.UsedEntry
-	nil,                                       // 348: shoal.v1.UpdateUserRequest.SetQuotaEntry
-	nil,                                       // 349: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                       // 350: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                       // 351: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                       // 352: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	nil,                                       // 353: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),            // 354: shoal.v1.AddressStatus.Obstacle
-	nil,                                       // 355: shoal.v1.Event.AttributesEntry
-	nil,                                       // 356: shoal.v1.Attached.LabelsEntry
-	nil,                                       // 357: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),               // 358: shoal.v1.ShowCAResponse.Root
-	nil,                                       // 359: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil),       // 360: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),         // 361: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 362: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 363: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 364: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 365: shoal.v1.ReportRequest.CanaryCountsEntry
-	(*ReportRequest_Fault)(nil),               // 366: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil),       // 367: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 368: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 369: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 370: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 371: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 372: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 373: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 374: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 375: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),                // 376: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 377: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),                // 378: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 379: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 380: shoal.v1.StatsResponse.Machine
-	nil,                                       // 381: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 382: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 383: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 384: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 385: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 386: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 387: shoal.v1.ChangesResponse.Change
-	nil,                                       // 388: shoal.v1.Image.LabelsEntry
-	nil,                                       // 389: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 390: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 391: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 392: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 393: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),              // 394: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 395: shoal.v1.DoctorResponse.Object
+	(*SlotAddrs)(nil),                         // 18: shoal.v1.SlotAddrs
+	(*Route)(nil),                             // 19: shoal.v1.Route
+	(*Proxy)(nil),                             // 20: shoal.v1.Proxy
+	(*Issuer)(nil),                            // 21: shoal.v1.Issuer
+	(*RouteInfo)(nil),                         // 22: shoal.v1.RouteInfo
+	(*CertificateInfo)(nil),                   // 23: shoal.v1.CertificateInfo
+	(*ListRoutesRequest)(nil),                 // 24: shoal.v1.ListRoutesRequest
+	(*ListRoutesResponse)(nil),                // 25: shoal.v1.ListRoutesResponse
+	(*RenewRouteRequest)(nil),                 // 26: shoal.v1.RenewRouteRequest
+	(*RenewRouteResponse)(nil),                // 27: shoal.v1.RenewRouteResponse
+	(*ShowProxyRequest)(nil),                  // 28: shoal.v1.ShowProxyRequest
+	(*ShowProxyResponse)(nil),                 // 29: shoal.v1.ShowProxyResponse
+	(*UpdateProxyRequest)(nil),                // 30: shoal.v1.UpdateProxyRequest
+	(*UpdateProxyResponse)(nil),               // 31: shoal.v1.UpdateProxyResponse
+	(*ShowRouteCARequest)(nil),                // 32: shoal.v1.ShowRouteCARequest
+	(*ShowRouteCAResponse)(nil),               // 33: shoal.v1.ShowRouteCAResponse
+	(*ProxyCertificatesRequest)(nil),          // 34: shoal.v1.ProxyCertificatesRequest
+	(*ProxyCertificatesResponse)(nil),         // 35: shoal.v1.ProxyCertificatesResponse
+	(*ProxyChallengesRequest)(nil),            // 36: shoal.v1.ProxyChallengesRequest
+	(*ProxyChallengesResponse)(nil),           // 37: shoal.v1.ProxyChallengesResponse
+	(*Balance)(nil),                           // 38: shoal.v1.Balance
+	(*UpdateConfig)(nil),                      // 39: shoal.v1.UpdateConfig
+	(*Canary)(nil),                            // 40: shoal.v1.Canary
+	(*CanaryCounts)(nil),                      // 41: shoal.v1.CanaryCounts
+	(*CanaryRequest)(nil),                     // 42: shoal.v1.CanaryRequest
+	(*UpdateStatus)(nil),                      // 43: shoal.v1.UpdateStatus
+	(*VIPs)(nil),                              // 44: shoal.v1.VIPs
+	(*Service)(nil),                           // 45: shoal.v1.Service
+	(*NameScope)(nil),                         // 46: shoal.v1.NameScope
+	(*Cause)(nil),                             // 47: shoal.v1.Cause
+	(*Finding)(nil),                           // 48: shoal.v1.Finding
+	(*NodeFault)(nil),                         // 49: shoal.v1.NodeFault
+	(*Attachment)(nil),                        // 50: shoal.v1.Attachment
+	(*TaskStatus)(nil),                        // 51: shoal.v1.TaskStatus
+	(*Stopping)(nil),                          // 52: shoal.v1.Stopping
+	(*Task)(nil),                              // 53: shoal.v1.Task
+	(*CutOff)(nil),                            // 54: shoal.v1.CutOff
+	(*NodeInfo)(nil),                          // 55: shoal.v1.NodeInfo
+	(*Cluster)(nil),                           // 56: shoal.v1.Cluster
+	(*ClusterSettings)(nil),                   // 57: shoal.v1.ClusterSettings
+	(*ShowClusterRequest)(nil),                // 58: shoal.v1.ShowClusterRequest
+	(*ShowClusterResponse)(nil),               // 59: shoal.v1.ShowClusterResponse
+	(*SetAutolockRequest)(nil),                // 60: shoal.v1.SetAutolockRequest
+	(*SetAutolockResponse)(nil),               // 61: shoal.v1.SetAutolockResponse
+	(*UpdateClusterRequest)(nil),              // 62: shoal.v1.UpdateClusterRequest
+	(*UpdateClusterResponse)(nil),             // 63: shoal.v1.UpdateClusterResponse
+	(*ChangeOwnTaskRequest)(nil),              // 64: shoal.v1.ChangeOwnTaskRequest
+	(*ChangeOwnTaskResponse)(nil),             // 65: shoal.v1.ChangeOwnTaskResponse
+	(*User)(nil),                              // 66: shoal.v1.User
+	(*CredentialRequest)(nil),                 // 67: shoal.v1.CredentialRequest
+	(*UserKey)(nil),                           // 68: shoal.v1.UserKey
+	(*CreateUserRequest)(nil),                 // 69: shoal.v1.CreateUserRequest
+	(*CreateUserResponse)(nil),                // 70: shoal.v1.CreateUserResponse
+	(*UpdateUserRequest)(nil),                 // 71: shoal.v1.UpdateUserRequest
+	(*UpdateUserResponse)(nil),                // 72: shoal.v1.UpdateUserResponse
+	(*ListUsersRequest)(nil),                  // 73: shoal.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),                 // 74: shoal.v1.ListUsersResponse
+	(*RemoveUserRequest)(nil),                 // 75: shoal.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),                // 76: shoal.v1.RemoveUserResponse
+	(*AcceptInvitationRequest)(nil),           // 77: shoal.v1.AcceptInvitationRequest
+	(*RenewLoginRequest)(nil),                 // 78: shoal.v1.RenewLoginRequest
+	(*Login)(nil),                             // 79: shoal.v1.Login
+	(*ShowLoginRequest)(nil),                  // 80: shoal.v1.ShowLoginRequest
+	(*ShowLoginResponse)(nil),                 // 81: shoal.v1.ShowLoginResponse
+	(*ShowPageTokenRequest)(nil),              // 82: shoal.v1.ShowPageTokenRequest
+	(*ShowPageTokenResponse)(nil),             // 83: shoal.v1.ShowPageTokenResponse
+	(*CheckPageTokenRequest)(nil),             // 84: shoal.v1.CheckPageTokenRequest
+	(*CheckPageTokenResponse)(nil),            // 85: shoal.v1.CheckPageTokenResponse
+	(*Actor)(nil),                             // 86: shoal.v1.Actor
+	(*AuditEntry)(nil),                        // 87: shoal.v1.AuditEntry
+	(*ListAuditRequest)(nil),                  // 88: shoal.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),                 // 89: shoal.v1.ListAuditResponse
+	(*RecordAuditRequest)(nil),                // 90: shoal.v1.RecordAuditRequest
+	(*RecordAuditResponse)(nil),               // 91: shoal.v1.RecordAuditResponse
+	(*AuthorizeRequest)(nil),                  // 92: shoal.v1.AuthorizeRequest
+	(*AuthorizeResponse)(nil),                 // 93: shoal.v1.AuthorizeResponse
+	(*ImageRights)(nil),                       // 94: shoal.v1.ImageRights
+	(*ReadViewRequest)(nil),                   // 95: shoal.v1.ReadViewRequest
+	(*ReadViewResponse)(nil),                  // 96: shoal.v1.ReadViewResponse
+	(*CreateNetworkRequest)(nil),              // 97: shoal.v1.CreateNetworkRequest
+	(*CreateNetworkResponse)(nil),             // 98: shoal.v1.CreateNetworkResponse
+	(*ListNetworksRequest)(nil),               // 99: shoal.v1.ListNetworksRequest
+	(*ListNetworksResponse)(nil),              // 100: shoal.v1.ListNetworksResponse
+	(*RemoveNetworkRequest)(nil),              // 101: shoal.v1.RemoveNetworkRequest
+	(*RemoveNetworkResponse)(nil),             // 102: shoal.v1.RemoveNetworkResponse
+	(*Address)(nil),                           // 103: shoal.v1.Address
+	(*AddressStatus)(nil),                     // 104: shoal.v1.AddressStatus
+	(*AddressState)(nil),                      // 105: shoal.v1.AddressState
+	(*CreateAddressRequest)(nil),              // 106: shoal.v1.CreateAddressRequest
+	(*CreateAddressResponse)(nil),             // 107: shoal.v1.CreateAddressResponse
+	(*UpdateAddressRequest)(nil),              // 108: shoal.v1.UpdateAddressRequest
+	(*UpdateAddressResponse)(nil),             // 109: shoal.v1.UpdateAddressResponse
+	(*MoveAddressRequest)(nil),                // 110: shoal.v1.MoveAddressRequest
+	(*MoveAddressResponse)(nil),               // 111: shoal.v1.MoveAddressResponse
+	(*ListAddressesRequest)(nil),              // 112: shoal.v1.ListAddressesRequest
+	(*ListAddressesResponse)(nil),             // 113: shoal.v1.ListAddressesResponse
+	(*RemoveAddressRequest)(nil),              // 114: shoal.v1.RemoveAddressRequest
+	(*RemoveAddressResponse)(nil),             // 115: shoal.v1.RemoveAddressResponse
+	(*ConnectNetworkRequest)(nil),             // 116: shoal.v1.ConnectNetworkRequest
+	(*ConnectNetworkResponse)(nil),            // 117: shoal.v1.ConnectNetworkResponse
+	(*DisconnectNetworkRequest)(nil),          // 118: shoal.v1.DisconnectNetworkRequest
+	(*DisconnectNetworkResponse)(nil),         // 119: shoal.v1.DisconnectNetworkResponse
+	(*WatchRequest)(nil),                      // 120: shoal.v1.WatchRequest
+	(*WatchResponse)(nil),                     // 121: shoal.v1.WatchResponse
+	(*EventsRequest)(nil),                     // 122: shoal.v1.EventsRequest
+	(*Event)(nil),                             // 123: shoal.v1.Event
+	(*CreateServiceRequest)(nil),              // 124: shoal.v1.CreateServiceRequest
+	(*CreateServiceResponse)(nil),             // 125: shoal.v1.CreateServiceResponse
+	(*UpdateServiceRequest)(nil),              // 126: shoal.v1.UpdateServiceRequest
+	(*UpdateServiceResponse)(nil),             // 127: shoal.v1.UpdateServiceResponse
+	(*ListServicesRequest)(nil),               // 128: shoal.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),              // 129: shoal.v1.ListServicesResponse
+	(*RemoveServiceRequest)(nil),              // 130: shoal.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),             // 131: shoal.v1.RemoveServiceResponse
+	(*CreateTaskRequest)(nil),                 // 132: shoal.v1.CreateTaskRequest
+	(*CreateTaskResponse)(nil),                // 133: shoal.v1.CreateTaskResponse
+	(*ListTasksRequest)(nil),                  // 134: shoal.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),                 // 135: shoal.v1.ListTasksResponse
+	(*StopTaskRequest)(nil),                   // 136: shoal.v1.StopTaskRequest
+	(*StopTaskResponse)(nil),                  // 137: shoal.v1.StopTaskResponse
+	(*StartTaskRequest)(nil),                  // 138: shoal.v1.StartTaskRequest
+	(*StartTaskResponse)(nil),                 // 139: shoal.v1.StartTaskResponse
+	(*RenameTaskRequest)(nil),                 // 140: shoal.v1.RenameTaskRequest
+	(*RenameTaskResponse)(nil),                // 141: shoal.v1.RenameTaskResponse
+	(*UpdateTaskRequest)(nil),                 // 142: shoal.v1.UpdateTaskRequest
+	(*ListAttachableRequest)(nil),             // 143: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),            // 144: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),               // 145: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),              // 146: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),             // 147: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),            // 148: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),               // 149: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),              // 150: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                          // 151: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),                // 152: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),                  // 153: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),                 // 154: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),                 // 155: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),                // 156: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),                 // 157: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),                // 158: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),                   // 159: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),                  // 160: shoal.v1.JoinNodeResponse
+	(*AdoptRequest)(nil),                      // 161: shoal.v1.AdoptRequest
+	(*AdoptResponse)(nil),                     // 162: shoal.v1.AdoptResponse
+	(*Certificate)(nil),                       // 163: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),           // 164: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),          // 165: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                              // 166: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),                  // 167: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),                 // 168: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),                  // 169: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),                 // 170: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),                // 171: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),               // 172: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),                     // 173: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),                    // 174: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),                  // 175: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),                 // 176: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),                   // 177: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),                  // 178: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),               // 179: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),              // 180: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),                 // 181: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),                // 182: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),                 // 183: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),                // 184: shoal.v1.UpdateBlobResponse
+	(*ReplaceBlobRequest)(nil),                // 185: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),               // 186: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),                  // 187: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),                 // 188: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),                 // 189: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),                // 190: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),                  // 191: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),                 // 192: shoal.v1.TaskBlobsResponse
+	(*RenewLeasesRequest)(nil),                // 193: shoal.v1.RenewLeasesRequest
+	(*RenewLeasesResponse)(nil),               // 194: shoal.v1.RenewLeasesResponse
+	(*Change)(nil),                            // 195: shoal.v1.Change
+	(*CheckChangesRequest)(nil),               // 196: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),              // 197: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),                // 198: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),               // 199: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                             // 200: shoal.v1.Trust
+	(*GossipKey)(nil),                         // 201: shoal.v1.GossipKey
+	(*ReportRequest)(nil),                     // 202: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                         // 203: shoal.v1.HeldImage
+	(*ReportResponse)(nil),                    // 204: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),             // 205: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),            // 206: shoal.v1.CheckEndpointsResponse
+	(*ImageNeed)(nil),                         // 207: shoal.v1.ImageNeed
+	(*CheckImagesRequest)(nil),                // 208: shoal.v1.CheckImagesRequest
+	(*CheckImagesResponse)(nil),               // 209: shoal.v1.CheckImagesResponse
+	(*ListImageNeedsRequest)(nil),             // 210: shoal.v1.ListImageNeedsRequest
+	(*ListImageNeedsResponse)(nil),            // 211: shoal.v1.ListImageNeedsResponse
+	(*FindImageRequest)(nil),                  // 212: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 213: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 214: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 215: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),                     // 216: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 217: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 218: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 219: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 220: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 221: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 222: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 223: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 224: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 225: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 226: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 227: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 228: shoal.v1.FlowsResponse
+	(*Flow)(nil),                              // 229: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 230: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 231: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 232: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 233: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 234: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 235: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 236: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 237: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 238: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 239: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 240: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 241: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 242: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 243: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 244: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 245: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 246: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 247: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 248: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 249: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 250: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 251: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 252: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 253: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 254: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 255: shoal.v1.LogsResponse
+	(*CopySource)(nil),                        // 256: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 257: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 258: shoal.v1.CopyResponse
+	(*ForwardRequest)(nil),                    // 259: shoal.v1.ForwardRequest
+	(*ForwardResponse)(nil),                   // 260: shoal.v1.ForwardResponse
+	(*KillRequest)(nil),                       // 261: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 262: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 263: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 264: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 265: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 266: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 267: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 268: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 269: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 270: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 271: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 272: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 273: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 274: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 275: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 276: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 277: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 278: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 279: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 280: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 281: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 282: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 283: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 284: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 285: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 286: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 287: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 288: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 289: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 290: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 291: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 292: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 293: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 294: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),                 // 295: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 296: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 297: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 298: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 299: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 300: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 301: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 302: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 303: shoal.v1.Volume
+	(*VolumeListRequest)(nil),                 // 304: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 305: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 306: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 307: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 308: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 309: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 310: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 311: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 312: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 313: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 314: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 315: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),            // 316: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 317: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 318: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 319: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 320: shoal.v1.InfoResponse
+	(*Machine)(nil),                           // 321: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 322: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 323: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 324: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 325: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 326: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 327: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 328: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 329: shoal.v1.DoctorResponse
+	nil,                                       // 330: shoal.v1.Network.LabelsEntry
+	nil,                                       // 331: shoal.v1.Network.OptionsEntry
+	nil,                                       // 332: shoal.v1.Network.ReservedEntry
+	nil,                                       // 333: shoal.v1.Network.IpamOptionsEntry
+	nil,                                       // 334: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 335: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 336: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 337: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 338: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 339: shoal.v1.ServiceSpec.LabelsEntry
+	(*ProxyCertificatesResponse_Host)(nil),    // 340: shoal.v1.ProxyCertificatesResponse.Host
+	nil,                                       // 341: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	(*ProxyChallengesResponse_Challenge)(nil), // 342: shoal.v1.ProxyChallengesResponse.Challenge
+	(*NameScope_Private)(nil),                 // 343: shoal.v1.NameScope.Private
+	nil,                                       // 344: shoal.v1.Cause.ArgsEntry
+	nil,                                       // 345: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                       // 346: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                       // 347: shoal.v1.User.QuotaEntry
+	nil,                                       // 348: shoal.v1.User.UsedEntry
+	nil,                                       // 349: shoal.v1.UpdateUserRequest.SetQuotaEntry
+	nil,                                       // 350: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                       // 351: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                       // 352: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                       // 353: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	nil,                                       // 354: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),            // 355: shoal.v1.AddressStatus.Obstacle
+	nil,                                       // 356: shoal.v1.Event.AttributesEntry
+	nil,                                       // 357: shoal.v1.Attached.LabelsEntry
+	nil,                                       // 358: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),               // 359: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 360: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil),       // 361: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),         // 362: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 363: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 364: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 365: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 366: shoal.v1.ReportRequest.CanaryCountsEntry
+	(*ReportRequest_Fault)(nil),               // 367: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil),       // 368: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 369: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 370: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 371: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 372: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 373: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 374: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 375: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 376: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),                // 377: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 378: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),                // 379: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 380: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 381: shoal.v1.StatsResponse.Machine
+	nil,                                       // 382: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 383: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 384: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 385: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 386: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 387: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 388: shoal.v1.ChangesResponse.Change
+	nil,                                       // 389: shoal.v1.Image.LabelsEntry
+	nil,                                       // 390: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 391: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 392: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 393: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 394: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),              // 395: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 396: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	329, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	330, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	331, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
-	332, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
+	330, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	331, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	332, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	333, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
 	5,   // 4: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	333, // 5: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	334, // 5: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	15,  // 6: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	13,  // 7: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	12,  // 8: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -27362,551 +27501,552 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	10,  // 10: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	9,   // 11: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	7,   // 12: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	334, // 13: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	335, // 13: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	14,  // 14: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	335, // 15: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	336, // 16: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	337, // 17: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	338, // 18: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	336, // 15: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	337, // 16: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	338, // 17: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	339, // 18: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	6,   // 19: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	8,   // 20: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	16,  // 21: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
-	18,  // 22: shoal.v1.ServiceSpec.routes:type_name -> shoal.v1.Route
-	38,  // 23: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
-	38,  // 24: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
-	37,  // 25: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
-	18,  // 26: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
-	22,  // 27: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
-	21,  // 28: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
-	19,  // 29: shoal.v1.ShowProxyResponse.proxy:type_name -> shoal.v1.Proxy
-	20,  // 30: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
-	19,  // 31: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
-	20,  // 32: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	339, // 33: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	341, // 34: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	19,  // 22: shoal.v1.ServiceSpec.routes:type_name -> shoal.v1.Route
+	39,  // 23: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
+	39,  // 24: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
+	38,  // 25: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
+	19,  // 26: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
+	23,  // 27: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
+	22,  // 28: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
+	20,  // 29: shoal.v1.ShowProxyResponse.proxy:type_name -> shoal.v1.Proxy
+	21,  // 30: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
+	20,  // 31: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
+	21,  // 32: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
+	340, // 33: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	342, // 34: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
 	17,  // 35: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
-	40,  // 36: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
-	40,  // 37: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
-	46,  // 38: shoal.v1.UpdateStatus.cause:type_name -> shoal.v1.Cause
+	41,  // 36: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
+	41,  // 37: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
+	47,  // 38: shoal.v1.UpdateStatus.cause:type_name -> shoal.v1.Cause
 	17,  // 39: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
-	43,  // 40: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
+	44,  // 40: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
 	16,  // 41: shoal.v1.Service.ports:type_name -> shoal.v1.Port
-	48,  // 42: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
+	49,  // 42: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
 	17,  // 43: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
-	42,  // 44: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
-	39,  // 45: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
-	45,  // 46: shoal.v1.Service.names:type_name -> shoal.v1.NameScope
-	342, // 47: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
-	343, // 48: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
-	46,  // 49: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
-	46,  // 50: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
-	8,   // 51: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
-	49,  // 52: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
-	50,  // 53: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
-	16,  // 54: shoal.v1.Task.ports:type_name -> shoal.v1.Port
-	48,  // 55: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
-	51,  // 56: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
-	47,  // 57: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	46,  // 58: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
-	344, // 59: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	345, // 60: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
-	2,   // 61: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	47,  // 62: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
-	53,  // 63: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
-	55,  // 64: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
-	56,  // 65: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
-	56,  // 66: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
-	135, // 67: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
-	137, // 68: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
-	67,  // 69: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	346, // 70: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
-	347, // 71: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
-	65,  // 72: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
-	66,  // 73: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	65,  // 74: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
-	78,  // 75: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
-	65,  // 76: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
-	66,  // 77: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	348, // 78: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
-	65,  // 79: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
-	78,  // 80: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
-	65,  // 81: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
-	65,  // 82: shoal.v1.Login.user:type_name -> shoal.v1.User
-	162, // 83: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
-	65,  // 84: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
-	65,  // 85: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
-	86,  // 86: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
-	86,  // 87: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
-	85,  // 88: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
-	93,  // 89: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
-	127, // 90: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
-	133, // 91: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
-	98,  // 92: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
-	152, // 93: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	44,  // 94: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
-	52,  // 95: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 96: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
-	54,  // 97: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	349, // 98: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	350, // 99: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	351, // 100: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	352, // 101: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	1,   // 102: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
-	1,   // 103: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	353, // 104: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
-	103, // 105: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	354, // 106: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
-	102, // 107: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
-	102, // 108: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
-	102, // 109: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
-	102, // 110: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
-	102, // 111: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
-	102, // 112: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
-	52,  // 113: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	44,  // 114: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	52,  // 115: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	44,  // 116: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	216, // 117: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
-	111, // 118: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
-	152, // 119: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	44,  // 120: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	52,  // 121: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	217, // 122: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
-	112, // 123: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
-	153, // 124: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	355, // 125: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	46,  // 126: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
-	17,  // 127: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	44,  // 128: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	17,  // 129: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	41,  // 130: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
-	44,  // 131: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	44,  // 132: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	8,   // 133: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	6,   // 134: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	16,  // 135: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	52,  // 136: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	52,  // 137: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	51,  // 138: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	51,  // 139: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	52,  // 140: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	52,  // 141: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	12,  // 142: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	150, // 143: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 144: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	7,   // 145: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	52,  // 146: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	131, // 147: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	115, // 148: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	117, // 149: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	139, // 150: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	141, // 151: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	52,  // 152: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	356, // 153: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	6,   // 154: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	52,  // 155: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	54,  // 156: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	357, // 157: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	54,  // 158: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	54,  // 159: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	55,  // 160: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	54,  // 161: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	54,  // 162: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	162, // 163: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	199, // 164: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	165, // 165: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	1,   // 166: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
-	52,  // 167: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
-	52,  // 168: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
-	162, // 169: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	165, // 170: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	54,  // 171: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	358, // 172: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	358, // 173: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	11,  // 174: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 175: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	359, // 176: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	11,  // 177: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 178: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 179: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 180: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	11,  // 181: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	96,  // 182: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	11,  // 183: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	11,  // 184: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	17,  // 185: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	17,  // 186: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	41,  // 187: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	194, // 188: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	360, // 189: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	52,  // 190: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 191: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	44,  // 192: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	54,  // 193: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	55,  // 194: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	19,  // 195: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	199, // 196: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	361, // 197: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	102, // 198: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	200, // 199: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	5,   // 200: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	362, // 201: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	366, // 202: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	363, // 203: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	2,   // 204: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	202, // 205: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	364, // 206: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	365, // 207: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	104, // 208: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	366, // 209: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	367, // 210: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	206, // 211: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	206, // 212: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	213, // 213: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	214, // 214: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	215, // 215: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	369, // 216: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	368, // 217: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	214, // 218: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	213, // 219: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	370, // 220: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	214, // 221: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	372, // 222: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	371, // 223: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	213, // 224: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	373, // 225: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	374, // 226: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	228, // 227: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	232, // 228: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	47,  // 229: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	376, // 230: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	232, // 231: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	46,  // 232: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	52,  // 233: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	238, // 234: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 235: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	52,  // 236: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	377, // 237: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	46,  // 238: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	122, // 239: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	378, // 240: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	379, // 241: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	380, // 242: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	383, // 243: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	384, // 244: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	385, // 245: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	386, // 246: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	255, // 247: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	46,  // 248: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	12,  // 249: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	387, // 250: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	50,  // 251: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	388, // 252: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	278, // 253: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	283, // 254: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	46,  // 255: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	283, // 256: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	278, // 257: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	389, // 258: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	390, // 259: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	302, // 260: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	213, // 261: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	391, // 262: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	392, // 263: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	302, // 264: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	393, // 265: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	54,  // 266: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	320, // 267: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	54,  // 268: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
-	54,  // 269: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	54,  // 270: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	54,  // 271: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	394, // 272: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	395, // 273: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	340, // 274: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	50,  // 275: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	47,  // 276: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	40,  // 277: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	46,  // 278: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	375, // 279: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	381, // 280: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	382, // 281: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	255, // 282: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 283: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	46,  // 284: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	96,  // 285: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	98,  // 286: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	100, // 287: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	115, // 288: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	117, // 289: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	105, // 290: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	107, // 291: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	109, // 292: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	111, // 293: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	113, // 294: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	123, // 295: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	125, // 296: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	127, // 297: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	129, // 298: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	131, // 299: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	133, // 300: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	135, // 301: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	137, // 302: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	139, // 303: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	141, // 304: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	180, // 305: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	182, // 306: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	184, // 307: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	186, // 308: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	188, // 309: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	190, // 310: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	192, // 311: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	216, // 312: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	218, // 313: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	23,  // 314: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	25,  // 315: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	27,  // 316: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	29,  // 317: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	31,  // 318: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	33,  // 319: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	35,  // 320: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	195, // 321: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	152, // 322: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	154, // 323: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	156, // 324: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	121, // 325: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	119, // 326: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	57,  // 327: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	61,  // 328: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	168, // 329: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	170, // 330: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	172, // 331: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	176, // 332: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 333: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	59,  // 334: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	174, // 335: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	276, // 336: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	68,  // 337: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	70,  // 338: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	72,  // 339: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	74,  // 340: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	76,  // 341: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	77,  // 342: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	79,  // 343: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	81,  // 344: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	87,  // 345: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	83,  // 346: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	89,  // 347: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	91,  // 348: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	94,  // 349: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	163, // 350: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	166, // 351: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	158, // 352: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	160, // 353: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	178, // 354: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	197, // 355: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	201, // 356: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	204, // 357: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	211, // 358: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	207, // 359: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	209, // 360: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	220, // 361: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	142, // 362: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	144, // 363: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	146, // 364: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	148, // 365: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	63,  // 366: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	279, // 367: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	281, // 368: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	284, // 369: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	286, // 370: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	288, // 371: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	289, // 372: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	291, // 373: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	293, // 374: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	295, // 375: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	297, // 376: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	299, // 377: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	300, // 378: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	241, // 379: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	243, // 380: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	303, // 381: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	305, // 382: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	307, // 383: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	309, // 384: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	311, // 385: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	313, // 386: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	249, // 387: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	250, // 388: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	256, // 389: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	258, // 390: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	253, // 391: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	274, // 392: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	260, // 393: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	262, // 394: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	264, // 395: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	266, // 396: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	268, // 397: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	270, // 398: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	272, // 399: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	234, // 400: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	236, // 401: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	121, // 402: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	239, // 403: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	245, // 404: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	247, // 405: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	229, // 406: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	230, // 407: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	226, // 408: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	222, // 409: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	224, // 410: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	327, // 411: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	318, // 412: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	321, // 413: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	323, // 414: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	325, // 415: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	327, // 416: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	316, // 417: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	315, // 418: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	97,  // 419: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	99,  // 420: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	101, // 421: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	116, // 422: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	118, // 423: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	106, // 424: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	108, // 425: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	110, // 426: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	112, // 427: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	114, // 428: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	124, // 429: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	126, // 430: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	128, // 431: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	130, // 432: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	132, // 433: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	134, // 434: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	136, // 435: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	138, // 436: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	140, // 437: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	151, // 438: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	181, // 439: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	183, // 440: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	185, // 441: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	187, // 442: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	189, // 443: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	191, // 444: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	193, // 445: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	217, // 446: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	219, // 447: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	24,  // 448: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	26,  // 449: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	28,  // 450: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	30,  // 451: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	32,  // 452: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	34,  // 453: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	36,  // 454: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	196, // 455: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	153, // 456: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	155, // 457: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	157, // 458: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	122, // 459: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	120, // 460: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	58,  // 461: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	62,  // 462: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	169, // 463: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	171, // 464: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	173, // 465: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	177, // 466: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 467: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	60,  // 468: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	175, // 469: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	277, // 470: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	69,  // 471: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	71,  // 472: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	73,  // 473: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	75,  // 474: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	78,  // 475: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	78,  // 476: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	80,  // 477: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	82,  // 478: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	88,  // 479: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	84,  // 480: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	90,  // 481: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	92,  // 482: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	95,  // 483: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	164, // 484: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	167, // 485: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	159, // 486: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	161, // 487: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	179, // 488: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	198, // 489: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	203, // 490: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	205, // 491: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	212, // 492: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	208, // 493: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	210, // 494: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	221, // 495: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	143, // 496: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	145, // 497: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	147, // 498: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	149, // 499: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	64,  // 500: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	280, // 501: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	282, // 502: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	285, // 503: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	287, // 504: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	290, // 505: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	290, // 506: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	292, // 507: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	294, // 508: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	296, // 509: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	298, // 510: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	282, // 511: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	301, // 512: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	242, // 513: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	244, // 514: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	304, // 515: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	306, // 516: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	308, // 517: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	310, // 518: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	312, // 519: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	314, // 520: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	252, // 521: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	251, // 522: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	257, // 523: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	259, // 524: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	254, // 525: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	275, // 526: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	261, // 527: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	263, // 528: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	265, // 529: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	267, // 530: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	269, // 531: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	271, // 532: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	273, // 533: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	235, // 534: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	237, // 535: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	122, // 536: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	240, // 537: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	246, // 538: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	248, // 539: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	233, // 540: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	231, // 541: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	227, // 542: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	223, // 543: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	225, // 544: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	328, // 545: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	319, // 546: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	322, // 547: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	324, // 548: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	326, // 549: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	328, // 550: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	317, // 551: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	322, // 552: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	419, // [419:553] is the sub-list for method output_type
-	285, // [285:419] is the sub-list for method input_type
-	285, // [285:285] is the sub-list for extension type_name
-	285, // [285:285] is the sub-list for extension extendee
-	0,   // [0:285] is the sub-list for field type_name
+	43,  // 44: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
+	40,  // 45: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
+	46,  // 46: shoal.v1.Service.names:type_name -> shoal.v1.NameScope
+	18,  // 47: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
+	343, // 48: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
+	344, // 49: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	47,  // 50: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
+	47,  // 51: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
+	8,   // 52: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
+	50,  // 53: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
+	51,  // 54: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
+	16,  // 55: shoal.v1.Task.ports:type_name -> shoal.v1.Port
+	49,  // 56: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
+	52,  // 57: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
+	48,  // 58: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
+	47,  // 59: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
+	345, // 60: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	346, // 61: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	2,   // 62: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	48,  // 63: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
+	54,  // 64: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
+	56,  // 65: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
+	57,  // 66: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
+	57,  // 67: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
+	136, // 68: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	138, // 69: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	68,  // 70: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
+	347, // 71: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
+	348, // 72: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
+	66,  // 73: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
+	67,  // 74: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	66,  // 75: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
+	79,  // 76: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
+	66,  // 77: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
+	67,  // 78: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	349, // 79: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
+	66,  // 80: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
+	79,  // 81: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
+	66,  // 82: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
+	66,  // 83: shoal.v1.Login.user:type_name -> shoal.v1.User
+	163, // 84: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
+	66,  // 85: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
+	66,  // 86: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
+	87,  // 87: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
+	87,  // 88: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
+	86,  // 89: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
+	94,  // 90: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
+	128, // 91: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
+	134, // 92: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
+	99,  // 93: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
+	153, // 94: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	45,  // 95: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
+	53,  // 96: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 97: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
+	55,  // 98: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
+	350, // 99: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	351, // 100: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	352, // 101: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	353, // 102: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	1,   // 103: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 104: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
+	354, // 105: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	104, // 106: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
+	355, // 107: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	103, // 108: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
+	103, // 109: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
+	103, // 110: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
+	103, // 111: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
+	103, // 112: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
+	103, // 113: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
+	53,  // 114: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	45,  // 115: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	53,  // 116: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	45,  // 117: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	217, // 118: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	112, // 119: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
+	153, // 120: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	45,  // 121: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	53,  // 122: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	218, // 123: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	113, // 124: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
+	154, // 125: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
+	356, // 126: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	47,  // 127: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
+	17,  // 128: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	45,  // 129: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	17,  // 130: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	42,  // 131: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
+	45,  // 132: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	45,  // 133: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	8,   // 134: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	6,   // 135: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	16,  // 136: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	53,  // 137: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	53,  // 138: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	52,  // 139: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	52,  // 140: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	53,  // 141: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	53,  // 142: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	12,  // 143: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	151, // 144: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 145: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	7,   // 146: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	53,  // 147: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	132, // 148: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	116, // 149: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	118, // 150: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	140, // 151: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	142, // 152: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	53,  // 153: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	357, // 154: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	6,   // 155: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	53,  // 156: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	55,  // 157: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	358, // 158: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	55,  // 159: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	55,  // 160: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	56,  // 161: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	55,  // 162: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	55,  // 163: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	163, // 164: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	200, // 165: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	166, // 166: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	1,   // 167: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
+	53,  // 168: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
+	53,  // 169: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
+	163, // 170: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	166, // 171: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	55,  // 172: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	359, // 173: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	359, // 174: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	11,  // 175: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 176: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	360, // 177: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	11,  // 178: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 179: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	11,  // 180: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	11,  // 181: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	11,  // 182: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	97,  // 183: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	11,  // 184: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	11,  // 185: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	17,  // 186: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	17,  // 187: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	42,  // 188: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
+	195, // 189: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	361, // 190: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	53,  // 191: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 192: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	45,  // 193: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	55,  // 194: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	56,  // 195: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	20,  // 196: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	200, // 197: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	362, // 198: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	103, // 199: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	201, // 200: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	5,   // 201: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	363, // 202: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	367, // 203: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	364, // 204: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	2,   // 205: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	203, // 206: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	365, // 207: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	366, // 208: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	105, // 209: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	367, // 210: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	368, // 211: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	207, // 212: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	207, // 213: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	214, // 214: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	215, // 215: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	216, // 216: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	370, // 217: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	369, // 218: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	215, // 219: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	214, // 220: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	371, // 221: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	215, // 222: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	373, // 223: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	372, // 224: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	214, // 225: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	374, // 226: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	375, // 227: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	229, // 228: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	233, // 229: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	48,  // 230: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	377, // 231: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	233, // 232: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	47,  // 233: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	53,  // 234: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	239, // 235: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 236: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	53,  // 237: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	378, // 238: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	47,  // 239: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	123, // 240: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	379, // 241: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	380, // 242: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	381, // 243: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	384, // 244: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	385, // 245: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	386, // 246: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	387, // 247: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	256, // 248: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	47,  // 249: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	12,  // 250: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	388, // 251: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	51,  // 252: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	389, // 253: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	279, // 254: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	284, // 255: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	47,  // 256: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	284, // 257: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	279, // 258: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	390, // 259: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	391, // 260: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	303, // 261: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	214, // 262: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	392, // 263: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	393, // 264: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	303, // 265: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	394, // 266: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	55,  // 267: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	321, // 268: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	55,  // 269: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	55,  // 270: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	55,  // 271: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	55,  // 272: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	395, // 273: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	396, // 274: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	341, // 275: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	51,  // 276: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	48,  // 277: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	41,  // 278: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	47,  // 279: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	376, // 280: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	382, // 281: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	383, // 282: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	256, // 283: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 284: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	47,  // 285: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	97,  // 286: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	99,  // 287: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	101, // 288: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	116, // 289: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	118, // 290: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	106, // 291: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	108, // 292: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	110, // 293: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	112, // 294: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	114, // 295: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	124, // 296: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	126, // 297: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	128, // 298: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	130, // 299: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	132, // 300: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	134, // 301: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	136, // 302: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	138, // 303: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	140, // 304: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	142, // 305: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	181, // 306: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	183, // 307: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	185, // 308: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	187, // 309: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	189, // 310: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	191, // 311: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	193, // 312: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	217, // 313: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	219, // 314: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	24,  // 315: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	26,  // 316: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	28,  // 317: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	30,  // 318: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	32,  // 319: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	34,  // 320: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	36,  // 321: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	196, // 322: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	153, // 323: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	155, // 324: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	157, // 325: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	122, // 326: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	120, // 327: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	58,  // 328: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	62,  // 329: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	169, // 330: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	171, // 331: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	173, // 332: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	177, // 333: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	3,   // 334: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	60,  // 335: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	175, // 336: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	277, // 337: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	69,  // 338: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	71,  // 339: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	73,  // 340: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	75,  // 341: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	77,  // 342: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	78,  // 343: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	80,  // 344: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	82,  // 345: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	88,  // 346: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	84,  // 347: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	90,  // 348: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	92,  // 349: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	95,  // 350: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	164, // 351: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	167, // 352: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	159, // 353: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	161, // 354: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	179, // 355: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	198, // 356: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	202, // 357: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	205, // 358: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	212, // 359: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	208, // 360: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	210, // 361: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	221, // 362: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	143, // 363: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	145, // 364: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	147, // 365: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	149, // 366: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	64,  // 367: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	280, // 368: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	282, // 369: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	285, // 370: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	287, // 371: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	289, // 372: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	290, // 373: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	292, // 374: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	294, // 375: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	296, // 376: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	298, // 377: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	300, // 378: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	301, // 379: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	242, // 380: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	244, // 381: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	304, // 382: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	306, // 383: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	308, // 384: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	310, // 385: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	312, // 386: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	314, // 387: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	250, // 388: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	251, // 389: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	257, // 390: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	259, // 391: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	254, // 392: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	275, // 393: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	261, // 394: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	263, // 395: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	265, // 396: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	267, // 397: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	269, // 398: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	271, // 399: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	273, // 400: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	235, // 401: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	237, // 402: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	122, // 403: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	240, // 404: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	246, // 405: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	248, // 406: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	230, // 407: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	231, // 408: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	227, // 409: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	223, // 410: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	225, // 411: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	328, // 412: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	319, // 413: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	322, // 414: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	324, // 415: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	326, // 416: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	328, // 417: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	317, // 418: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	316, // 419: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	98,  // 420: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	100, // 421: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	102, // 422: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	117, // 423: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	119, // 424: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	107, // 425: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	109, // 426: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	111, // 427: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	113, // 428: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	115, // 429: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	125, // 430: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	127, // 431: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	129, // 432: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	131, // 433: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	133, // 434: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	135, // 435: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	137, // 436: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	139, // 437: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	141, // 438: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	152, // 439: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	182, // 440: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	184, // 441: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	186, // 442: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	188, // 443: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	190, // 444: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	192, // 445: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	194, // 446: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	218, // 447: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	220, // 448: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	25,  // 449: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	27,  // 450: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	29,  // 451: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	31,  // 452: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	33,  // 453: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	35,  // 454: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	37,  // 455: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	197, // 456: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	154, // 457: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	156, // 458: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	158, // 459: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	123, // 460: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	121, // 461: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	59,  // 462: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	63,  // 463: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	170, // 464: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	172, // 465: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	174, // 466: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	178, // 467: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	4,   // 468: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	61,  // 469: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	176, // 470: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	278, // 471: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	70,  // 472: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	72,  // 473: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	74,  // 474: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	76,  // 475: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	79,  // 476: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	79,  // 477: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	81,  // 478: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	83,  // 479: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	89,  // 480: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	85,  // 481: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	91,  // 482: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	93,  // 483: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	96,  // 484: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	165, // 485: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	168, // 486: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	160, // 487: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	162, // 488: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	180, // 489: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	199, // 490: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	204, // 491: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	206, // 492: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	213, // 493: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	209, // 494: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	211, // 495: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	222, // 496: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	144, // 497: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	146, // 498: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	148, // 499: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	150, // 500: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	65,  // 501: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	281, // 502: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	283, // 503: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	286, // 504: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	288, // 505: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	291, // 506: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	291, // 507: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	293, // 508: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	295, // 509: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	297, // 510: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	299, // 511: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	283, // 512: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	302, // 513: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	243, // 514: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	245, // 515: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	305, // 516: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	307, // 517: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	309, // 518: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	311, // 519: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	313, // 520: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	315, // 521: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	253, // 522: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	252, // 523: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	258, // 524: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	260, // 525: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	255, // 526: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	276, // 527: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	262, // 528: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	264, // 529: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	266, // 530: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	268, // 531: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	270, // 532: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	272, // 533: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	274, // 534: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	236, // 535: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	238, // 536: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	123, // 537: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	241, // 538: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	247, // 539: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	249, // 540: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	234, // 541: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	232, // 542: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	228, // 543: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	224, // 544: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	226, // 545: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	329, // 546: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	320, // 547: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	323, // 548: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	325, // 549: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	327, // 550: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	329, // 551: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	318, // 552: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	323, // 553: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	420, // [420:554] is the sub-list for method output_type
+	286, // [286:420] is the sub-list for method input_type
+	286, // [286:286] is the sub-list for extension type_name
+	286, // [286:286] is the sub-list for extension extendee
+	0,   // [0:286] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -27914,23 +28054,23 @@ func file_shoal_v1_shoal_proto_init() {
 	if File_shoal_v1_shoal_proto != nil {
 		return
 	}
-	file_shoal_v1_shoal_proto_msgTypes[40].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[50].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[55].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[57].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[62].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[41].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[51].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[56].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[58].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[63].OneofWrappers = []any{
 		(*ChangeOwnTaskRequest_Stop)(nil),
 		(*ChangeOwnTaskRequest_Start)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[93].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[94].OneofWrappers = []any{
 		(*ReadViewRequest_Services)(nil),
 		(*ReadViewRequest_Tasks)(nil),
 		(*ReadViewRequest_Networks)(nil),
 		(*ReadViewRequest_Nodes)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[124].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[140].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[145].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[125].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[141].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[146].OneofWrappers = []any{
 		(*ChangeAttachedRequest_Create)(nil),
 		(*ChangeAttachedRequest_Connect)(nil),
 		(*ChangeAttachedRequest_Disconnect)(nil),
@@ -27938,39 +28078,39 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Update)(nil),
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[153].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[197].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[248].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[154].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[198].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[249].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[251].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[252].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[255].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[256].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[256].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[257].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[377].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[378].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   395,
+			NumMessages:   396,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
