@@ -6,11 +6,13 @@ import (
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/reserved"
 )
 
 // Points of a device at which chains can be.
 const (
-	Ingress = "ingress"
+	Ingress = reserved.Ingress
 	Egress  = "egress"
 )
 

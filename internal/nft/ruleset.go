@@ -66,6 +66,8 @@ type Chain struct {
 	Prio  int32
 	Drop  bool // drops what no rule decides about
 	Rules []Rule
+	// Device is the one at whose ingress the chain is, in a table of family netdev.
+	Device string
 }
 
 func (c Chain) policy() nftables.ChainPolicy {
@@ -144,11 +146,15 @@ func (r Ruleset) Digest() string {
 }
 
 func comment(digest, chain string, i int, why string) string {
-	s := "shoal " + digest + " " + chain + " " + strconv.Itoa(i)
-	if why != "" {
-		s += reasonMark + why
+	return Rule{Why: why}.Label(digest + " " + chain + " " + strconv.Itoa(i))
+}
+
+// Label returns a comment for the rule that marks it as Shoal's, and has its reason.
+func (r Rule) Label(text string) string {
+	if r.Why != "" {
+		text += reasonMark + r.Why
 	}
-	return s
+	return "shoal " + text
 }
 
 func (r Ruleset) chain(name string) *Chain {
@@ -402,4 +408,5 @@ func At(h reserved.Hook, rules ...Rule) Chain {
 var hooks = map[string]*nftables.ChainHook{
 	reserved.Prerouting: nftables.ChainHookPrerouting, reserved.Input: nftables.ChainHookInput, reserved.Forward: nftables.ChainHookForward,
 	reserved.Output: nftables.ChainHookOutput, reserved.Postrouting: nftables.ChainHookPostrouting,
+	reserved.Ingress: nftables.ChainHookIngress,
 }

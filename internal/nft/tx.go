@@ -181,10 +181,14 @@ func (t *Tx) elems(msg int, set string, id uint32, es []nftables.SetElement) {
 func (t *Tx) AddChain(c Chain) {
 	as := t.in(unix.NFTA_CHAIN_NAME, c.Name)
 	if c.Hook != nil {
-		as = append(as,
-			t.nest(unix.NFTA_CHAIN_HOOK,
-				netlink.Attribute{Type: unix.NFTA_HOOK_HOOKNUM, Data: be32(uint32(*c.Hook))},
-				netlink.Attribute{Type: unix.NFTA_HOOK_PRIORITY, Data: be32(uint32(c.Prio))}),
+		hook := []netlink.Attribute{
+			{Type: unix.NFTA_HOOK_HOOKNUM, Data: be32(uint32(*c.Hook))},
+			{Type: unix.NFTA_HOOK_PRIORITY, Data: be32(uint32(c.Prio))}, //nolint:gosec // the kernel reads it as signed
+		}
+		if c.Device != "" {
+			hook = append(hook, netlink.Attribute{Type: unix.NFTA_HOOK_DEV, Data: zero(c.Device)})
+		}
+		as = append(as, t.nest(unix.NFTA_CHAIN_HOOK, hook...),
 			netlink.Attribute{Type: unix.NFTA_CHAIN_POLICY, Data: be32(uint32(c.policy()))},
 			netlink.Attribute{Type: unix.NFTA_CHAIN_TYPE, Data: zero(string(c.Type))})
 	}

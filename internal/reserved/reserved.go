@@ -150,7 +150,7 @@ var (
 // Hooks lists all of them.
 var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Policy,
 	Balance, Refuse, Hairpin, TakeOver, Choose, Chosen, IPVSErrors, FromIPVS, Show, Shown, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, SourcePorts, SourcePortsOut,
-	ProxySource, ProxySlots,
+	ProxySource, ProxySlots, Copy,
 	Witness, Floating, Answers, Prompts, AliasIn, AliasLeak, EgressGuard, EgressSource}
 
 // nftables tables. Those of the host begin with the instance's name.
@@ -321,7 +321,7 @@ func Markdown() string {
 	var b strings.Builder
 	b.WriteString("| namespace | hook | priority | chain | what for |\n|---|---|---|---|---|\n")
 	for _, where := range []string{Task, Network, Host} {
-		for _, at := range []string{Prerouting, Input, Forward, Output, Postrouting} {
+		for _, at := range []string{Ingress, Prerouting, Input, Forward, Output, Postrouting} {
 			var hs []Hook
 			for _, h := range Hooks {
 				if h.Where == where && h.At == at {

@@ -1,0 +1,21 @@
+package reserved
+
+import (
+	"crypto/sha256"
+	"encoding/base32"
+	"strings"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Device names the device of a task or network: a prefix and the ID. An ID that doesn't fit is hashed.
+func Device(prefix, id string) string {
+	plain := len(id) == spec.IDLen && !strings.ContainsFunc(id, func(r rune) bool {
+		return (r < 'a' || r > 'z') && (r < '0' || r > '9')
+	})
+	if !plain {
+		h := sha256.Sum256([]byte(id))
+		id = strings.ToLower(base32.StdEncoding.EncodeToString(h[:]))[:spec.IDLen]
+	}
+	return prefix + id
+}
