@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/shoalnet/shoal/spec"
@@ -172,8 +173,14 @@ func appendContent(b []byte, ep spec.Endpoint, gone bool) []byte {
 	for _, a := range ep.Aliases {
 		b = appendString(b, a)
 	}
-	if ep.Tenure != 0 {
+	if ep.Tenure != 0 || len(ep.Groups) > 0 {
 		b = binary.AppendUvarint(b, ep.Tenure)
+	}
+	if len(ep.Groups) > 0 {
+		b = binary.AppendUvarint(b, uint64(len(ep.Groups)))
+		for _, g := range ep.Groups {
+			b = appendAddr(b, g)
+		}
 	}
 	return b
 }
@@ -477,6 +484,11 @@ func (r *reader) content(gone bool) (ep spec.Endpoint) {
 	if len(r.b) > 0 {
 		ep.Tenure = r.uvarint()
 	}
+	if len(r.b) > 0 {
+		for range r.count(spec.MaxGroups, 5) {
+			ep.Groups = append(ep.Groups, r.addr())
+		}
+	}
 	return ep
 }
 
@@ -678,7 +690,10 @@ func encodable(ep spec.Endpoint) error {
 	if len(ep.Addrs) > maxAddrs || len(ep.Aliases) > maxAliases {
 		return fmt.Errorf("endpoint %s: %d addresses and %d aliases: at most %d and %d are allowed", ep.Key(), len(ep.Addrs), len(ep.Aliases), maxAddrs, maxAliases)
 	}
-	for _, a := range ep.Addrs {
+	if len(ep.Groups) > spec.MaxGroups {
+		return fmt.Errorf("endpoint %s: %d groups: at most %d are allowed", ep.Key(), len(ep.Groups), spec.MaxGroups)
+	}
+	for _, a := range slices.Concat(ep.Addrs, ep.Groups) {
 		if !a.IsValid() || a.Zone() != "" {
 			return fmt.Errorf("endpoint %s: address %q is not a plain IP address", ep.Key(), a)
 		}

@@ -30,6 +30,9 @@ func drawEndpoint(t *rapid.T) spec.Endpoint {
 	for range rapid.IntRange(0, 3).Draw(t, "aliases") {
 		ep.Aliases = append(ep.Aliases, str.Draw(t, "alias"))
 	}
+	for range rapid.IntRange(0, 2).Draw(t, "groups") {
+		ep.Groups = append(ep.Groups, netip.AddrFrom4([4]byte{239, 0, 0, rapid.Byte().Draw(t, "group")}))
+	}
 	return ep
 }
 

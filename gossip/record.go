@@ -324,6 +324,7 @@ func (r *record) write(want map[string]spec.Endpoint, left bool, now time.Time) 
 
 func cloneEndpoint(ep spec.Endpoint) spec.Endpoint {
 	ep.Addrs, ep.Aliases = slices.Clone(ep.Addrs), slices.Clone(ep.Aliases)
+	ep.Groups = slices.Clone(ep.Groups)
 	return ep
 }
 

@@ -199,8 +199,12 @@ func ValidateOptions(opts map[string]string) error {
 			if _, _, err := ParseEncrypted(opts); err != nil {
 				return err
 			}
+		case OptMulticast, OptMulticastRate:
+			if _, err := parseMulticast(opts); err != nil {
+				return err
+			}
 		default:
-			return fmt.Errorf("option %q is unknown: use %s, %s or %s", k, OptEncrypted, OptMTU, OptICC)
+			return fmt.Errorf("option %q is unknown: use %s, %s, %s or %s", k, OptEncrypted, OptMulticast, OptMTU, OptICC)
 		}
 	}
 	for _, pair := range [][2]string{{OptMTU, OptMTUDocker}, {OptICC, OptICCDocker}} {

@@ -105,7 +105,9 @@ type Endpoint struct {
 	State    EndpointState `json:"state"`
 	// Tenure is that of the [Attachment]. Of a service's endpoints with one address, only the highest counts.
 	Tenure uint64 `json:"tenure,omitempty"`
-	Node   string `json:"-"` // set by the reader, from whose record it is
+	// Groups are the multicast groups that the task has joined, on a network that carries them. They are sorted.
+	Groups []netip.Addr `json:"groups,omitempty"`
+	Node   string       `json:"-"` // set by the reader, from whose record it is
 }
 
 // Key identifies an endpoint within the cluster.
@@ -117,7 +119,7 @@ func (e Endpoint) Equal(o Endpoint) bool { return e.State == o.State && e.equalB
 func (e *Endpoint) equalButState(o *Endpoint) bool {
 	return e.Task == o.Task && e.TaskName == o.TaskName && e.Hostname == o.Hostname && e.Service == o.Service &&
 		e.Slot == o.Slot && e.Network == o.Network && e.Node == o.Node && e.Tenure == o.Tenure &&
-		slices.Equal(e.Addrs, o.Addrs) && slices.Equal(e.Aliases, o.Aliases)
+		slices.Equal(e.Addrs, o.Addrs) && slices.Equal(e.Aliases, o.Aliases) && slices.Equal(e.Groups, o.Groups)
 }
 
 // Sandbox is a task on this node whose namespace is to be wired.

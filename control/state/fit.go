@@ -100,10 +100,12 @@ func (s *State) specLevel(sp spec.ServiceSpec) int {
 }
 
 // netLevel is the level that a node must have for tasks on these networks: older ones would let
-// pass what a network's policy denies.
+// pass what a network's policy denies, or drop its multicast.
 func (s *State) netLevel(nets []spec.NetworkAttachment) (level int) {
 	for _, a := range nets {
-		if n := s.networks[a.Network]; n != nil && n.Policy == spec.PolicyDeny {
+		if n := s.networks[a.Network]; n != nil && n.MulticastRate() > 0 {
+			return spec.LevelMulticast
+		} else if n != nil && n.Policy == spec.PolicyDeny {
 			level = 6
 		}
 	}

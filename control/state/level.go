@@ -47,7 +47,7 @@ var Levels = []string{
 		"nodes join with their own containers",
 	17: "options of routes; trusted proxies; DNS challenges; orders that outlast a leader; routes that move in one step; " +
 		"stack files end canaries; the time of a failover",
-	18: "addresses that stay with their slots",
+	18: "addresses that stay with their slots; networks with multicast",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.
