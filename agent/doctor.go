@@ -56,6 +56,7 @@ func (m *member) checks() []doctor.Check {
 		m.claims.Check,
 		m.proxy.Check,
 		m.kernel.CheckPlanes,
+		m.groups.Check,
 		m.kernel.CheckDrops,
 		m.kernel.CheckConflicts,
 		ownnet.Check(cfg.examiner()),

@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/encryption"
+	"github.com/shoalnet/shoal/agent/internal/groups"
 	"github.com/shoalnet/shoal/agent/internal/holder"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/images"
@@ -102,6 +103,7 @@ type member struct {
 	tasks      *runner.Tasks
 	writers    *writers.Renewer
 	taskNode   *tasknode.Node
+	groups     *groups.Watcher
 	requests   *requestlog.Log
 	traffic    *usage.Traffic
 	images     *images.Keeper
@@ -213,6 +215,7 @@ func (m *member) start() error {
 	m.run(m.addresses.Run)
 	m.run(m.claims.Run)
 	m.run(m.claims.Keep)
+	m.run(m.groups.Run)
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/encryption"
+	"github.com/shoalnet/shoal/agent/internal/groups"
 	"github.com/shoalnet/shoal/agent/internal/holder"
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/images"
@@ -115,7 +116,7 @@ func (m *member) buildNetwork(id identity.Identity) {
 	m.data = dataplane.New(dataplane.Config{
 		Self: id.NodeID, Instance: m.cfg.Instance, Overlay: m.cfg.Overlay, VIP: m.cfg.VIP, Ingress: m.cfg.Ingress,
 		FastPath: m.cfg.FastPath, Sockets: m.cfg.Sockets, Policy: m.cfg.Policy, Proxy: m.proxy.Plane, Names: m.dns.Plane,
-		Watch: m.cfg.WatchKernel, Poll: m.cfg.Poll, Sources: sources{m}, Log: m.log,
+		Multicast: m.cfg.Multicast, Watch: m.cfg.WatchKernel, Poll: m.cfg.Poll, Sources: sources{m}, Log: m.log,
 		OnPass: func(plane string, p reconcile.Pass) {
 			m.metrics.Passed(plane, p)
 			m.encryption.Observed()
@@ -171,9 +172,13 @@ func (m *member) buildTasks(id identity.Identity) {
 		FrozenDir:      filepath.Join(m.cfg.DataDir, "frozen"),
 		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Leases: m.writers, Journal: m.journal, Log: m.log,
 	})
+	m.groups = groups.New(groups.Config{
+		Kernel: m.cfg.Multicast, Assignment: m.assigned.Get, Sandboxes: m.tasks.Sandboxes,
+		Changed: func() { m.taskNode.Publish() },
+	})
 	m.taskNode = tasknode.New(tasknode.Config{
 		Self: m.self.Get, Assignment: m.assigned.Get, Managers: m.client, Tasks: m.tasks, Gossip: m.g, Data: m.data,
-		Reports: m.reports, Hear: m.hear,
+		Reports: m.reports, Hear: m.hear, Annotate: m.groups.Annotate,
 	})
 	m.traffic = &usage.Traffic{Tasks: m.tasks, Assignment: m.assigned.Get}
 }

@@ -22,6 +22,8 @@ import (
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/multicast"
+	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/policy"
@@ -58,6 +60,8 @@ type Config struct {
 	FastPath fastpath.Dataplane       // nil: every packet meets the rules
 	Sockets  fastpath.SocketDataplane // nil: the rules balance every connection
 	Policy   policy.Dataplane         // nil: everything is allowed
+	// Multicast is nil if no network carries multicast on this node.
+	Multicast multicast.Kernel
 	// Proxy makes the loop of the proxy's plane. If it is nil or returns nil, the node serves no routes.
 	Proxy func(reconcile.Options) ProxyLoop
 	// Names makes the loop that passes what Sources.Names got to another process. It may be nil, or return nil.
@@ -119,6 +123,8 @@ type Dataplane struct {
 	FastPath *Loop[fastpath.State]
 	Sockets  *Loop[fastpath.Sockets]
 	Policy   *Loop[policy.State]
+	// Multicast is nil without Config.Multicast.
+	Multicast *Loop[multicast.State]
 
 	cfg      Config
 	planes   []Plane // the overlay first
@@ -180,6 +186,11 @@ func New(cfg Config) *Dataplane {
 	d.Policy.update = rules.Update
 	if cfg.Policy != nil {
 		d.planes = append(d.planes, d.Policy)
+	}
+	if cfg.Multicast != nil {
+		d.Multicast = newLoop(part[multicast.State]{"multicast", multicast.Desired, multicast.Reads, d.readsMulticast},
+			multicast.Target{Kernel: cfg.Multicast}, options(len(d.planes)))
+		d.planes = append(d.planes, d.Multicast)
 	}
 	if cfg.Proxy != nil {
 		if loop := cfg.Proxy(options(len(d.planes))); loop != nil {
@@ -309,8 +320,12 @@ func (d *Dataplane) readsPolicy(c overlay.Change) bool {
 	return d.readsAll(c) || c.Table == policy.Table
 }
 
+func (d *Dataplane) readsMulticast(c overlay.Change) bool {
+	return d.readsAll(c) || c.Table == reserved.TableMulticast
+}
+
 func (d *Dataplane) readsWires(c overlay.Change) bool {
-	return d.readsAll(c) || !d.readsVIPs(c) && !d.readsPorts(c) && !d.readsPolicy(c) && !d.readsSlots(c)
+	return d.readsAll(c) || !d.readsVIPs(c) && !d.readsPorts(c) && !d.readsPolicy(c) && !d.readsSlots(c) && !d.readsMulticast(c)
 }
 
 // compose composes a View and passes it to DNS and the planes. It returns the virtual IPs that
@@ -401,6 +416,9 @@ func (d *Dataplane) passed(plane int, pass reconcile.Pass) {
 	d.cfg.OnPass(d.planes[plane].Name(), pass)
 	if pass.Ops > 0 {
 		d.changed.Store(time.Now().UnixNano())
+		if plane == 0 && d.Multicast != nil {
+			d.Multicast.Wake() // a new task's device needs its chain before the program starts
+		}
 	}
 	if rev := d.progress.passed(plane, pass.Gen); rev != 0 {
 		d.gossip.Applied(rev)

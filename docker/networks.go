@@ -92,6 +92,12 @@ func FitNetwork(in network.CreateRequest) (out network.CreateRequest, warnings [
 		switch key {
 		case spec.OptMTU, spec.OptMTUDocker, spec.OptEncrypted, spec.OptICC, policyOption:
 			return false
+		case spec.OptMulticast, spec.OptMulticastRate:
+			err := spec.ValidateOptions(multicastOptions(in.Options))
+			if err != nil {
+				warn("option %s is ignored: %v", key, err)
+			}
+			return err != nil
 		case spec.OptICCDocker:
 			if on, err := strconv.ParseBool(value); err == nil && !on && in.Driver == spec.DriverOverlay {
 				warn("option %s=%s takes effect, though a swarm ignores it: remove it to let tasks reach each other",
@@ -99,8 +105,8 @@ func FitNetwork(in network.CreateRequest) (out network.CreateRequest, warnings [
 			}
 			return false
 		}
-		warn("option %s is ignored: the options are %s, %s, %s and %s", key,
-			spec.OptEncrypted, spec.OptMTU, spec.OptICC, policyOption)
+		warn("option %s is ignored: the options are %s, %s, %s, %s and %s", key,
+			spec.OptEncrypted, spec.OptMulticast, spec.OptMTU, spec.OptICC, policyOption)
 		return true
 	})
 	if _, _, err := spec.ParseEncrypted(out.Options); err != nil { // a swarm looks only at the key
@@ -123,6 +129,12 @@ func FitNetwork(in network.CreateRequest) (out network.CreateRequest, warnings [
 		warn("the options of the IPAM driver are ignored")
 	}
 	return out, warnings
+}
+
+// multicastOptions returns those options that decide whether a network can carry multicast.
+func multicastOptions(all map[string]string) map[string]string {
+	keys := []string{spec.OptMulticast, spec.OptMulticastRate, spec.OptICC, spec.OptICCDocker}
+	return withoutKeys(all, func(key, _ string) bool { return !slices.Contains(keys, key) })
 }
 
 // FitAttachments returns the networks of a service, with the cluster's default network in place of two networks

@@ -2,8 +2,6 @@ package overlay
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/base32"
 	"fmt"
 	"hash/crc32"
 	"net"
@@ -73,6 +71,8 @@ type network struct {
 	here   map[netip.Addr]bool // local endpoints and gateways
 	hasV6  bool
 	hostIf string
+
+	multicast bool
 }
 
 // free reports whether an address can be another endpoint's.
@@ -93,7 +93,7 @@ func (n *network) gateway(v6 bool) netip.Addr {
 func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network) *network {
 	n := &network{Network: sn, ns: spec.OverlayNetns(v.Instance, sn), mtu: sn.MTU, less: sn.Overhead(v.Underlay.Addr) - s.Overhead, here: map[netip.Addr]bool{},
 		hostIf: ifName(HostPrefix, sn.ID)}
-	n.hasV6 = n.Has6()
+	n.hasV6, n.multicast = n.Has6(), sn.MulticastRate() > 0
 	out := !n.Internal && len(n.Subnets) > 0
 	s.Owners[n.ns] = objects.Owner{Kind: objects.Network, ID: n.ID, Name: n.Name}
 
@@ -239,7 +239,13 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 			if x.Is6() {
 				s.Add(Sysctl{b.Netns, eth, "net.ipv6.conf." + eth + ".disable_ipv6", "0"})
 			}
-			s.Add(taskAddr(b.Netns, eth, x, n.Subnets, level))
+			own := taskAddr(b.Netns, eth, x, n.Subnets, level)
+			if own.Broadcast = x.Is4() && n.multicast; own.Broadcast {
+				for _, groups := range groupRoutes {
+					s.addFirst(Route{Netns: b.Netns, Dst: groups, Metric: ethMetric, Dev: eth, Src: x})
+				}
+			}
+			s.Add(own)
 			s.Add(Neigh{b.Netns, eth, gw, LinkMAC})
 			if x.Is4() {
 				s.Add(Route{Netns: b.Netns, Dst: host(gw), Metric: ethMetric, Dev: eth})
@@ -266,6 +272,10 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 		}
 	}
 }
+
+// groupRoutes lead multicast and broadcast to a task's first network that carries them, also if its default route
+// has another, or if it has none.
+var groupRoutes = []netip.Prefix{netip.MustParsePrefix("224.0.0.0/4"), netip.MustParsePrefix("255.255.255.255/32")}
 
 // handover says which devices of a sandbox were set up before.
 func handover(b spec.Sandbox) Handover {
@@ -391,16 +401,7 @@ func gwPrefix(a netip.Addr) netip.Prefix {
 
 // ifName is prefix and ID as a device name, at most 15 characters (IFNAMSIZ
 // less the final NUL). An ID not made by spec.NewID is hashed.
-func ifName(prefix, id string) string {
-	plain := len(id) == spec.IDLen && !strings.ContainsFunc(id, func(r rune) bool {
-		return !(r >= 'a' && r <= 'z' || r >= '0' && r <= '9')
-	})
-	if !plain {
-		h := sha256.Sum256([]byte(id))
-		id = strings.ToLower(base32.StdEncoding.EncodeToString(h[:]))[:spec.IDLen]
-	}
-	return prefix + id
-}
+func ifName(prefix, id string) string { return reserved.Device(prefix, id) }
 
 // HostTable is the name of an agent's nftables table in the host's namespace.
 func HostTable(instance string) string {

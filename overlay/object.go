@@ -199,6 +199,8 @@ type Addr struct {
 	Prefix     netip.Prefix
 	// NoRoute: the kernel is to add no route to the rest of Prefix with it.
 	NoRoute bool
+	// Broadcast: the device names the broadcast address of Prefix, where programs look for it.
+	Broadcast bool
 }
 
 // Neigh is a permanent neighbour.

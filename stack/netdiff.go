@@ -52,6 +52,10 @@ func (p *Plan) keepNetwork(n networkRequest, is *shoalv1.Network, want *shoalv1.
 			harmless = append(harmless, "enable_ipv6: true -> -")
 		}
 	}
+	// Earlier versions ignored the option, and their files must still deploy.
+	if was, now := (spec.Network{Options: is.GetOptions()}), (spec.Network{Options: want.GetOptions()}); was.MulticastRate() != now.MulticastRate() {
+		harmless = append(harmless, fmt.Sprintf("multicast: %s -> %s", multicastText(was), multicastText(now)))
+	}
 	if len(differences) == 0 {
 		if len(harmless) > 0 {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("%snetwork %s stays as it is (%s), because a network can't be "+
@@ -80,6 +84,13 @@ func (p *Plan) networkPlace(name string) (at string, merged bool) {
 		}
 	}
 	return "", false
+}
+
+func multicastText(n spec.Network) string {
+	if rate := n.MulticastRate(); rate > 0 {
+		return fmt.Sprintf("%d packets a second", rate)
+	}
+	return "off"
 }
 
 func isIPv6(subnet string) bool { return strings.Contains(subnet, ":") }

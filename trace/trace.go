@@ -364,6 +364,9 @@ func (c Cluster) from(ctx context.Context, res Result, src end, name string, por
 		}
 		req.Outside, req.Src, on = true, src.addr.String(), dst.node.Id
 	}
+	if src.task != nil && c.isGroup(dst.addr) {
+		return c.toGroup(ctx, res, src, dst.addr, req), nil
+	}
 	targets, why := c.targets(src, dst, 0)
 	if why != nil {
 		return res.no(why.hint, "%s", why.text), nil
@@ -672,7 +675,10 @@ func (c Cluster) owner(addr, other string) string {
 }
 
 // sum writes the verdict of all paths to the replicas of a service: what fails comes first.
-func (r *Result) sum(label string) {
+func (r *Result) sum(label string) { r.sumUp("replicas", label) }
+
+// sumUp is sum for receivers of some kind.
+func (r *Result) sumUp(kind, label string) {
 	var bad []Path
 	var good []string
 	for i, p := range r.Paths {
@@ -692,10 +698,10 @@ func (r *Result) sum(label string) {
 	case n == 1:
 		r.Verdict, r.Hint = r.Paths[0].Verdict, r.Paths[0].Hint
 	case r.Reaches:
-		r.Verdict = fmt.Sprintf("reaches all %d replicas of %s: %s", n, label, strings.Join(good, ", "))
+		r.Verdict = fmt.Sprintf("reaches all %d %s of %s: %s", n, kind, label, strings.Join(good, ", "))
 	case len(bad) == n:
-		r.Verdict, r.Hint = fmt.Sprintf("reaches none of %d replicas of %s; %s: %s", n, label, bad[0].To, bad[0].Verdict), bad[0].Hint
+		r.Verdict, r.Hint = fmt.Sprintf("reaches none of %d %s of %s; %s: %s", n, kind, label, bad[0].To, bad[0].Verdict), bad[0].Hint
 	default:
-		r.Verdict, r.Hint = fmt.Sprintf("fails for %d of %d replicas of %s; %s: %s", len(bad), n, label, bad[0].To, bad[0].Verdict), bad[0].Hint
+		r.Verdict, r.Hint = fmt.Sprintf("fails for %d of %d %s of %s; %s: %s", len(bad), n, kind, label, bad[0].To, bad[0].Verdict), bad[0].Hint
 	}
 }

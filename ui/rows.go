@@ -89,6 +89,7 @@ type networkRow struct {
 	Subnets   []string `json:"subnets,omitempty"`
 	Internal  bool     `json:"internal,omitempty"`
 	Encrypted bool     `json:"encrypted,omitempty"`
+	Multicast bool     `json:"multicast,omitempty"`
 	Deny      bool     `json:"deny,omitempty"`
 	Isolated  bool     `json:"isolated,omitempty"` // its tasks don't reach each other
 	Fault     string   `json:"fault,omitempty"`    // what is wrong between its nodes
@@ -142,7 +143,8 @@ func portText(p *shoalv1.Port) string {
 
 func toNetwork(n *shoalv1.Network) networkRow {
 	return networkRow{Name: n.Name, Driver: n.Driver, Subnets: n.Subnets, Internal: n.Internal, Encrypted: n.Encrypted, Deny: n.Policy == "deny",
-		Isolated: !spec.Network{Options: n.Options}.ICC()}
+		Multicast: spec.Network{Options: n.GetOptions()}.MulticastRate() > 0,
+		Isolated:  !spec.Network{Options: n.Options}.ICC()}
 }
 
 // failedStates are the ends of a task that nobody asked for.

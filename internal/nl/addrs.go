@@ -22,6 +22,8 @@ type Addr struct {
 	Dev   int    // index
 	Flags uint32 // IFA_F_…
 	Scope uint8
+	// Broadcast is the broadcast address that was given with it, if any.
+	Broadcast netip.Addr
 }
 
 // parseAddr reads an ifaddrmsg with its attributes (rtnetlink(7)).
@@ -37,6 +39,8 @@ func parseAddr(m []byte) (out Addr, ok bool) {
 			local, _ = netip.AddrFromSlice(v)
 		case unix.IFA_ADDRESS:
 			peer, _ = netip.AddrFromSlice(v)
+		case unix.IFA_BROADCAST:
+			out.Broadcast, _ = netip.AddrFromSlice(v)
 		case unix.IFA_FLAGS:
 			out.Flags = u32(v)
 		case unix.IFA_LABEL:

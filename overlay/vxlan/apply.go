@@ -527,6 +527,9 @@ func kernelAddr(o overlay.Addr, index int) *netlink.Addr {
 	case o.Dev == "lo":
 		a.Label = overlay.Label
 	}
+	if o.Broadcast {
+		a.Broadcast = nil // the library derives it
+	}
 	if o.NoRoute {
 		a.Flags |= unix.IFA_F_NOPREFIXROUTE
 	}

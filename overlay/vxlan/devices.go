@@ -166,6 +166,7 @@ func libraryAddrs(addrs []nl.Addr) []netlink.Addr {
 	out := make([]netlink.Addr, len(addrs))
 	for i, a := range addrs {
 		out[i] = netlink.Addr{IPNet: ipNet(a.Prefix), Label: a.Label, LinkIndex: a.Dev, Flags: int(a.Flags), Scope: int(a.Scope)}
+		out[i].Broadcast = a.Broadcast.AsSlice()
 	}
 	return out
 }

@@ -50,7 +50,7 @@ func (d *Dataplane) Drops(ctx context.Context) ([]overlay.Drop, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		tables := []string{overlay.FilterTable, reserved.TablePolicy, reserved.TableIngress}
+		tables := []string{overlay.FilterTable, reserved.TablePolicy, reserved.TableIngress, reserved.TableMulticast}
 		if ns == "" {
 			tables = []string{overlay.HostTable(d.cfg.Instance), overlay.HostTable6(d.cfg.Instance), overlay.MembersTable(d.cfg.Instance), overlay.EncryptedTable(d.cfg.Instance)}
 		}
@@ -77,8 +77,11 @@ func (d *Dataplane) Drops(ctx context.Context) ([]overlay.Drop, error) {
 // dropsOf reads one table's counters; within do.
 func dropsOf(ns, name string) ([]overlay.Drop, error) {
 	families := []nftables.TableFamily{nftables.TableFamilyINet}
-	if name == reserved.TableIngress {
+	switch name {
+	case reserved.TableIngress:
 		families = []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6}
+	case reserved.TableMulticast:
+		families = []nftables.TableFamily{nftables.TableFamilyNetdev}
 	}
 	by := map[string]overlay.Drop{}
 	for _, f := range families {

@@ -291,6 +291,10 @@ func (p *place) addr(w *wants, a netlink.Addr) overlay.Addr {
 		return o
 	}
 	o.NoRoute = a.Flags&unix.IFA_F_NOPREFIXROUTE != 0 && !o.Prefix.IsSingleIP()
+	named := o
+	if named.Broadcast = true; a.Broadcast != nil && slices.Contains(w.objects, overlay.Object(named)) {
+		return named
+	}
 	// The length of an IPv6 address can't be changed but by taking it away, and with it
 	// packets: a task keeps the one that it was given.
 	if ip := o.Prefix.Addr(); ip.Is6() && (o.NoRoute || o.Prefix.IsSingleIP()) {

@@ -70,6 +70,10 @@ func (a *Server) Trace(ctx context.Context, req *connect.Request[shoalv1.TraceRe
 			return connect.NewResponse(resp), nil
 		}
 	}
+	if resp := a.cfg.Kernel.TraceGroup(req.Msg); resp != nil {
+		resp.Node = a.nodeName()
+		return connect.NewResponse(resp), nil
+	}
 	resp, err := a.cfg.Tracer.Walk(ctx, req.Msg, a.cfg.Kernel.TraceNode(ctx, a.cfg.Self().Cluster.DataPathPort))
 	if errors.Is(err, trace.ErrRequest) {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)

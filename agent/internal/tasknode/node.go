@@ -64,6 +64,8 @@ type Config struct {
 	Reports    Reports
 	// Hear waits until the View has the endpoints of networks that are new on this node.
 	Hear func(ctx context.Context, networks []string)
+	// Annotate adds to endpoints what the runners don't know. It may be nil.
+	Annotate func([]spec.Endpoint) []spec.Endpoint
 }
 
 // Node implements runner.Node.
@@ -101,7 +103,11 @@ func (n *Node) PublishStatus() { n.cfg.Reports.Wake() }
 // say tells gossip what runs here, once all of it is known. publishMu is held.
 func (n *Node) say() {
 	if n.cfg.Tasks.Whole() {
-		n.cfg.Gossip.SetEndpoints(n.cfg.Tasks.Endpoints())
+		endpoints := n.cfg.Tasks.Endpoints()
+		if n.cfg.Annotate != nil {
+			endpoints = n.cfg.Annotate(endpoints)
+		}
+		n.cfg.Gossip.SetEndpoints(endpoints)
 		n.said.Store(true)
 	}
 }

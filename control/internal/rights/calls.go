@@ -115,6 +115,11 @@ func (s *Scope) createNetwork(r *shoalv1.CreateNetworkRequest) (err error) {
 	if cmp.Or(r.Driver, spec.DriverOverlay) != spec.DriverOverlay || access.ForAdmins(r.ProtoReflect()) != "" {
 		return access.Refusal("user %s may create only overlay networks, which are on all nodes", s.user.Name)
 	}
+	usual := spec.Network{Options: map[string]string{spec.OptMulticast: ""}}.MulticastRate()
+	if (spec.Network{Options: r.GetOptions()}).MulticastRate() > usual {
+		return access.Refusal("user %s may not set %s above %d: it needs the role admin",
+			s.user.Name, spec.OptMulticastRate, usual)
+	}
 	r.Id = s.ownID(r.Id)
 	// Nodes route the virtual IPs of published ports, so a subnet could cut them off from a server.
 	cluster, _ := s.st.Cluster()

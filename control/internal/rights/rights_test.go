@@ -216,6 +216,7 @@ func TestCalls(t *testing.T) {
 	for _, request := range []proto.Message{
 		&shoalv1.CreateNetworkRequest{Name: "shop_new", Subnets: []string{"8.8.8.0/24"}},
 		&shoalv1.CreateNetworkRequest{Name: "shop_new", Driver: spec.DriverBridge},
+		&shoalv1.CreateNetworkRequest{Name: "shop_new", Options: map[string]string{"multicast": "", "multicast-rate": "10001"}},
 		merged(t, &shoalv1.CreateServiceRequest{}, `spec {name: "shop_x" networks {network: "shop_net"} task {command: "id"}}`),
 		merged(t, &shoalv1.CreateServiceRequest{}, `spec {name: "shop_x" task {container {image: "on-default"}}}`),
 		&shoalv1.CreateTaskRequest{},

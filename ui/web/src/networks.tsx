@@ -31,6 +31,7 @@ function networkRow(network: Network) {
             network.subnets?.join(", "),
             network.internal && "internal",
             network.encrypted && "encrypted",
+            network.multicast && "multicast",
           )}
         </p>
       </th>

@@ -62,6 +62,7 @@ const REASONS: Record<string, string> = {
   "link-local": "A task used a link-local IPv6 address.",
   policy: "No rule allows the connection.",
   "icc-off": "The network keeps its tasks apart (icc=false).",
+  "multicast-rate": "A task sent more multicast or broadcast than its network allows.",
   "foreign-source": "Another node sent an address outside of the network.",
   "between-networks": "The packet went from one network to another.",
   "not-forwarded": "Networks don't forward this kind of packet.",

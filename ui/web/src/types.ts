@@ -69,6 +69,7 @@ export interface Network {
   subnets?: string[];
   internal?: boolean;
   encrypted?: boolean;
+  multicast?: boolean;
   deny?: boolean;
   isolated?: boolean;
   fault?: string;

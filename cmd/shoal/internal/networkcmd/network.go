@@ -28,6 +28,7 @@ func netCreate(c *cli.Env) *cobra.Command {
   shoal net create --subnet 10.9.0.0/24 --gateway 10.9.0.254 app
   shoal net create --subnet 10.9.0.0/24 --subnet 10.10.0.0/24 --ip-range 10.9.0.128/25 app
   shoal net create --opt encrypted secure
+  shoal net create --opt multicast discovery
   shoal net create --internal --label tier=data backend
   shoal net create --policy deny shop
   shoal net create --driver bridge --opt mtu=1400 --opt icc=false here`,
@@ -39,7 +40,7 @@ func netCreate(c *cli.Env) *cobra.Command {
 			}
 			for _, o := range opts {
 				k, v, ok := strings.Cut(o, "=")
-				if !ok && k != spec.OptEncrypted {
+				if !ok && k != spec.OptEncrypted && k != spec.OptMulticast {
 					return cli.UsageError(cmd, fmt.Errorf("option %q: want key=value, like mtu=1400", o))
 				}
 				if req.Options == nil {
@@ -76,7 +77,7 @@ func netCreate(c *cli.Env) *cobra.Command {
 	f.BoolVar(&req.Internal, "internal", false, "restrict external access to the network")
 	f.StringVar(&req.Policy, "policy", spec.PolicyAllow, "connections that no service's rules mention: allow, or deny (see --allow-from of 'svc create')")
 	_ = cmd.RegisterFlagCompletionFunc("policy", cobra.FixedCompletions([]string{spec.PolicyAllow, spec.PolicyDeny}, cobra.ShellCompDirectiveNoFileComp))
-	f.StringArrayVarP(&opts, "opt", "o", nil, "driver option: encrypted (encrypt the traffic between nodes), mtu=BYTES (default: the underlay's MTU minus the VXLAN overhead), or icc=false (tasks can't reach each other)")
+	f.StringArrayVarP(&opts, "opt", "o", nil, "driver option: encrypted (encrypt the traffic between nodes), multicast (carry multicast and broadcast), multicast-rate=PACKETS (that each task may send in a second; default: 10000), mtu=BYTES (default: the underlay's MTU minus the VXLAN overhead), or icc=false (tasks can't reach each other)")
 	f.StringArrayVar(&lbls, "label", nil, "set a label, KEY=VALUE (repeatable)")
 	f.BoolVar(&attachable, "attachable", true, "let workers attach containers of Docker, podman and nerdctl; with --attachable=false only managers can")
 	_ = cmd.RegisterFlagCompletionFunc("driver", cobra.FixedCompletions([]string{spec.DriverOverlay, spec.DriverBridge}, cobra.ShellCompDirectiveNoFileComp))

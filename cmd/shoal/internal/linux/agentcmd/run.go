@@ -23,6 +23,7 @@ import (
 	ingressnft "github.com/shoalnet/shoal/ingress/nft"
 	"github.com/shoalnet/shoal/internal/announce/host"
 	namesprocess "github.com/shoalnet/shoal/internal/names/process"
+	multicastnft "github.com/shoalnet/shoal/internal/multicast/nft"
 	"github.com/shoalnet/shoal/internal/nl"
 	proxyprocess "github.com/shoalnet/shoal/internal/proxy/process"
 	slotsnft "github.com/shoalnet/shoal/internal/proxy/slots/nft"
@@ -73,6 +74,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	defer ports.Close()
 	cfg.Ingress, cfg.Blocked, cfg.DropRules = ports, ports.Blocked, ports.DropRules
 	cfg.Policy = policynft.New(policynft.Config{Notices: notices})
+	cfg.Multicast = &multicastnft.Kernel{Notices: notices}
 	cfg.Tracer = walk.Walker{}
 	cfg.Flows = conntrack.Reader{}
 	cfg.Requests, cfg.RequestsFile = kernel.Reader{}, filepath.Join(runDir, "requests.json")
