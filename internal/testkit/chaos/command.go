@@ -151,7 +151,7 @@ func (w *world) whoami() string { return filepath.Join(w.o.Bin, "whoami") }
 
 func (w *world) netCreate(ctx context.Context) {
 	name := w.model.name("net")
-	if v := w.shoal(ctx, append([]string{"net", "create", name}, w.subnets()...)...); v != refused {
+	if v := w.shoal(ctx, slices.Concat([]string{"net", "create", name}, w.subnets(), w.multicast())...); v != refused {
 		w.model.nets[name] = &network{doubt: v == doubtful}
 	}
 }

@@ -15,11 +15,15 @@ type (
 		Name, Status, Availability, Role string
 		Leader                           bool
 	}
-	netInfo struct{ Name, Driver string }
-	onNet   struct {
+	netInfo struct {
+		Name, Driver string
+		Options      map[string]string
+	}
+	onNet struct {
 		NetworkName string `json:"network_name"`
 		Addrs       []string
 		Aliases     []string
+		Iface       string
 	}
 	svcInfo struct {
 		ID   string

@@ -99,6 +99,9 @@ func (w *world) quiet(ctx context.Context) error {
 	if err := w.probe(ctx, l, sorted(w.model.nodes), 20).err(); err != nil {
 		return err
 	}
+	if err := w.probeGroups(l); err != nil {
+		return err
+	}
 	if err := w.checkHolder(ctx); err != nil {
 		return err
 	}
