@@ -321,6 +321,7 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 	wakes, src := d.wakes.Load(), d.cfg.Sources
 	here, assigned, snap := src.Here(), src.Assigned(), d.gossip.Snapshot()
 	d.made.egresses = d.made.egresses.update(assigned, here.Sandboxes)
+	d.made.tenures.early = !d.namesDue.Load()
 	standIns, _ := src.(StandIns)
 	verdicts, _ := src.(Verdicts)
 	v := compose(inputs{

@@ -20,6 +20,9 @@ type tenures struct {
 	services *spec.Catalog
 	networks []spec.Network // of the last View that was complete
 	moved    map[string][]netip.Addr
+	// early is set in an agent's first seconds. It may hear of an old task before its successor then, though its node's
+	// connections have long been those of the successor.
+	early bool
 }
 
 type slotKey struct {
@@ -43,9 +46,14 @@ func (k *tenures) settle(v *spec.View) {
 		return
 	}
 	rosters := [...]*spec.Roster{v.Roster, spec.NewRoster(v.Away)}
+	// A tenure counts only in a service with stable addresses, so a false one can't displace any other task.
+	stable := func(service string) bool {
+		s := k.services.Get(service)
+		return s != nil && s.Stable
+	}
 	outranked := func(service, network string, addrs []netip.Addr, tenure uint64) bool {
 		later := func(e *spec.Endpoint) bool { return e.Service == service && e.Tenure > tenure }
-		return slices.ContainsFunc(addrs, func(a netip.Addr) bool {
+		return stable(service) && slices.ContainsFunc(addrs, func(a netip.Addr) bool {
 			return slices.ContainsFunc(rosters[0].At(network, a), later) || slices.ContainsFunc(rosters[1].At(network, a), later)
 		})
 	}
@@ -54,7 +62,7 @@ func (k *tenures) settle(v *spec.View) {
 	for _, e := range slices.AppendSeq(slices.Clone(rosters[1].All()), maps.Values(k.current)) {
 		for _, a := range e.Addrs {
 			for _, rival := range v.Roster.At(e.Network, a) {
-				if rival.Service == e.Service && rival.Tenure < e.Tenure && !slices.Contains(remove, rival) {
+				if rival.Service == e.Service && rival.Tenure < e.Tenure && stable(e.Service) && !slices.Contains(remove, rival) {
 					remove = append(remove, rival)
 				}
 			}
@@ -92,10 +100,11 @@ func (k *tenures) follow(v *spec.View) {
 			k.current[routeOf(is)], arrived = is, append(arrived, is)
 		}
 	}
+	services := v.AllServices()
 	for _, e := range arrived {
-		k.arrive(e)
+		k.arrive(e, v.Roster, services)
 	}
-	if services := v.AllServices(); services != k.services {
+	if services != k.services {
 		maps.DeleteFunc(k.last, func(key slotKey, _ tenant) bool { return services.Get(key.service) == nil })
 		k.services = services
 	}
@@ -105,16 +114,21 @@ func (k *tenures) follow(v *spec.View) {
 func slotOf(e *spec.Endpoint) slotKey { return slotKey{e.Service, e.Network, e.Slot} }
 
 // arrive notes an endpoint. If it is a slot's next task, connections to its addresses may be those of the last one.
-func (k *tenures) arrive(e *spec.Endpoint) {
+func (k *tenures) arrive(e *spec.Endpoint, all *spec.Roster, services *spec.Catalog) {
 	before, seen := k.last[slotOf(e)]
 	if e.Tenure <= before.tenure {
 		return
 	}
 	k.last[slotOf(e)] = tenant{tenure: e.Tenure}
-	// A new agent finds tasks that have had their addresses for long. The service is known from an earlier View.
-	watched := k.services.Get(e.Service) != nil &&
-		slices.ContainsFunc(k.networks, func(n spec.Network) bool { return n.ID == e.Network })
-	if seen && !before.closed || !seen && watched {
+	replaces := seen && !before.closed && (!k.early || e.State == spec.EndpointStarting)
+	if !seen && len(e.Addrs) > 0 {
+		// The last task may have had no tenure. But a new agent also finds tasks that have had their addresses for long,
+		// some of them late.
+		watched := k.services.Get(e.Service) != nil &&
+			slices.ContainsFunc(k.networks, func(n spec.Network) bool { return n.ID == e.Network })
+		replaces = watched && (e.State == spec.EndpointStarting || !k.early && len(all.At(e.Network, e.Addrs[0])) > 1)
+	}
+	if s := services.Get(e.Service); replaces && s != nil && s.Stable {
 		if k.moved == nil {
 			k.moved = map[string][]netip.Addr{}
 		}

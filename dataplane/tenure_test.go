@@ -33,6 +33,7 @@ func TestLaterTenureHasTheAddress(t *testing.T) {
 		"another service's claim":   {[]spec.Endpoint{own, stranger}, nil, "[t1 t2]", true},
 	} {
 		in := sources()
+		in.assigned.Services[0].Stable = true
 		mine := c.heard[slices.IndexFunc(c.heard, func(e spec.Endpoint) bool { return e.Task == "t1" })]
 		in.assigned.Tasks[0].Service = "s1"
 		in.sandboxes = []spec.Sandbox{{Task: "t1", Attachments: []spec.Attachment{{Network: "app", Addrs: mine.Addrs, Tenure: mine.Tenure}}}}
@@ -48,21 +49,32 @@ func TestLaterTenureHasTheAddress(t *testing.T) {
 	}
 }
 
+func TestTenureNeedsStableAddresses(t *testing.T) {
+	in := sources()
+	in.gossip.Endpoints = []spec.Endpoint{tenantOf("t1", "n1", 0, spec.EndpointActive), tenantOf("t2", "n2", 9, spec.EndpointActive)}
+	if v := compose(in); len(v.Endpoints) != 2 {
+		t.Errorf("a claim has displaced a task: %+v", v.Endpoints)
+	}
+}
+
 func TestConnectionsToLostTenantAreReset(t *testing.T) {
 	old, next := tenantOf("t2", "n2", 5, spec.EndpointActive), tenantOf("t3", "n1", 9, spec.EndpointStarting)
-	draining := tenantOf("t2", "n2", 5, spec.EndpointDraining)
+	draining, first := tenantOf("t2", "n2", 5, spec.EndpointDraining), tenantOf("t1", "n1", 0, spec.EndpointActive)
 	for name, c := range map[string]struct {
 		views [][]spec.Endpoint
 		reset bool
 	}{
-		"a new agent":         {[][]spec.Endpoint{{old}}, false},
-		"the task returns":    {[][]spec.Endpoint{{old}, nil, {old}}, false},
-		"an update":           {[][]spec.Endpoint{{old}, {draining}, nil, {next}}, false},
-		"a lost task":         {[][]spec.Endpoint{{old}, nil, {next}}, true},
-		"both at once":        {[][]spec.Endpoint{{old}, {old, next}}, true},
-		"an unknown old task": {[][]spec.Endpoint{nil, {next}}, true},
+		"a new agent":               {[][]spec.Endpoint{{old}}, false},
+		"a new agent hears late":    {[][]spec.Endpoint{nil, {old}}, false},
+		"beside one without tenure": {[][]spec.Endpoint{{first}, {first, old}}, true},
+		"the task returns":          {[][]spec.Endpoint{{old}, nil, {old}}, false},
+		"an update":                 {[][]spec.Endpoint{{old}, {draining}, nil, {next}}, false},
+		"a lost task":               {[][]spec.Endpoint{{old}, nil, {next}}, true},
+		"both at once":              {[][]spec.Endpoint{{old}, {old, next}}, true},
+		"an unknown old task":       {[][]spec.Endpoint{nil, {next}}, true},
 	} {
 		in := sources()
+		in.assigned.Services[0].Stable = true
 		in.tenures = &tenures{}
 		for _, in.gossip.Endpoints = range c.views {
 			compose(in)
@@ -70,5 +82,17 @@ func TestConnectionsToLostTenantAreReset(t *testing.T) {
 		if got := in.tenures.takeMoved(); (len(got["app"]) == 1) != c.reset || in.tenures.takeMoved() != nil {
 			t.Errorf("%s: the connections to %v are reset", name, got)
 		}
+	}
+}
+
+func TestNewAgentKeepsConnectionsToSuccessor(t *testing.T) {
+	in := sources()
+	in.assigned.Services[0].Stable, in.tenures = true, &tenures{early: true}
+	for _, e := range []spec.Endpoint{tenantOf("t2", "n2", 5, spec.EndpointActive), tenantOf("t3", "n1", 9, spec.EndpointActive)} {
+		in.gossip.Endpoints = []spec.Endpoint{e}
+		compose(in)
+	}
+	if got := in.tenures.takeMoved(); got != nil {
+		t.Errorf("the connections to %v are reset", got)
 	}
 }

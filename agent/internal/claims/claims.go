@@ -156,11 +156,17 @@ func (c *claims) held(k claimKey, x *claim) bool {
 		if !ok || h == k {
 			continue
 		}
-		if y := c.known[h]; y != nil && y.verdict == given && (y.look >= c.made || y.kept) && slices.Contains(y.e.Addrs, a) {
+		if y := c.known[h]; y != nil && y.verdict == given && (y.look >= c.made || y.kept) && slices.Contains(y.e.Addrs, a) &&
+			!succeeds(x.e, y.e) {
 			return true
 		}
 	}
 	return false
+}
+
+// succeeds reports whether an endpoint claims to have got a stable address after another one.
+func succeeds(e, before spec.Endpoint) bool {
+	return e.Service == before.Service && before.Tenure != 0 && e.Tenure > before.Tenure
 }
 
 // holds notes that k was given what it claims.
