@@ -316,7 +316,7 @@ func (d *deployment) wanted(ctx context.Context, v *servicePlan, is *shoalv1.Ser
 		return slices.ContainsFunc(leave, func(m portMove) bool { return m.port == p })
 	})
 	want.Routes = slices.DeleteFunc(want.Routes, func(r spec.Route) bool { return movesRoute(leave, r) })
-	return api.ServiceSpec(want), err
+	return d.sparing(want, d.now), err
 }
 
 // giveBack restores services that gave up ports for a change that then failed, even after Ctrl-C.

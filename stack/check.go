@@ -10,7 +10,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/access"
@@ -34,6 +33,9 @@ func (p *Plan) check(ctx context.Context, now cluster) error {
 	}
 	if len(refused) > 0 && (len(p.pruned) > 0 && p.first == nil && p.pruneFirst(ctx, now) || p.shrinkFirst(ctx, now)) {
 		return nil
+	}
+	if p.giveUpAddresses(refused) {
+		return errReplan
 	}
 	var errs []error
 	for i, ch := range p.Changes {
@@ -131,7 +133,7 @@ func (p *Plan) steps(now cluster) (steps []*shoalv1.Change, of []int, err error)
 				}
 			}
 			delete(holding, ch.Name)
-			sp := api.ServiceSpec(v.want)
+			sp := p.sparing(v.want, now)
 			sp.Docker = "" // it says nothing to the managers, and doubles the size
 			if v.is == nil {
 				add(&shoalv1.Change{CreateService: sp})

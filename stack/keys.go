@@ -42,6 +42,7 @@ func shoalOptions(s *spec.ServiceSpec) []shoalOption {
 		wordOption("on-missing-volume", &s.OnMissingVolume, spec.ParseOnMissingVolume),
 		wordOption("single-writer", &s.Task.SingleWriter, parseSingleWriter),
 		wordOption("writer-lease", &s.Task.WriterLease, parseWriterLease),
+		wordOption("stable-addresses", &s.StableAddresses, parseStable),
 		wordOption("egress", &s.Egress, func(name string) (string, error) { return name, spec.ValidateAddressName(name) }),
 		floatingPortsOption(s),
 	}
@@ -87,8 +88,6 @@ var ignoredBelow = map[string]string{
 	"services.*.depends_on.*.restart":            "",
 	"services.*.networks.*.gw_priority":          "",
 	"services.*.networks.*.interface_name":       "",
-	"services.*.networks.*.ipv4_address":         "other services use the service's name",
-	"services.*.networks.*.ipv6_address":         "other services use the service's name",
 	"services.*.networks.*.link_local_ips":       "",
 	"services.*.networks.*.mac_address":          "",
 	"services.*.networks.*.priority":             "",

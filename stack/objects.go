@@ -74,6 +74,8 @@ type Service struct {
 	Own func(*spec.ServiceSpec) `json:"-"`
 	// Canary makes a deploy start a new version of the service as a canary. It may be nil.
 	Canary *spec.CanaryRequest `json:"-"`
+
+	chosen []chosenAddress
 }
 
 // located adds to an error which service it is about, and where that is.

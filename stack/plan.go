@@ -72,6 +72,7 @@ type Plan struct {
 	node     string          // ID of the node whose agent is asked
 	level    int             // the cluster's feature level
 	images   map[string]resolved
+	unchosen map[string]error // why services, by name, don't get the addresses that they choose
 
 	versions map[object]*shoalv1.Blob // the new versions of secrets and configs, without data
 	services map[string]*servicePlan  // by name
@@ -164,7 +165,16 @@ func look(ctx context.Context, c *client.Client) (out cluster, err error) {
 // NewPlan compares objects with what the cluster has, and has the managers check the changes. It
 // changes nothing. It fails if something is missing or in the way, and then names all of that.
 func NewPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Plan, error) {
-	p := &Plan{c: c, objects: o, settings: s, images: map[string]resolved{}, versions: map[object]*shoalv1.Blob{},
+	unchosen := map[string]error{}
+	for {
+		if p, err := newPlan(ctx, c, o, s, unchosen); !errors.Is(err, errReplan) {
+			return p, err
+		}
+	}
+}
+
+func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings, unchosen map[string]error) (*Plan, error) {
+	p := &Plan{c: c, objects: o, settings: s, unchosen: unchosen, images: map[string]resolved{}, versions: map[object]*shoalv1.Blob{},
 		services: map[string]*servicePlan{}, pruned: map[string]*shoalv1.Service{}}
 	info, err := c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
 	if err != nil {
@@ -555,6 +565,7 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 	if v.Own != nil {
 		v.Own(&out)
 	}
+	warnings = append(warnings, p.chooseAddresses(v, is, &out, now)...)
 	if auth != "" {
 		out.Task.RegistryAuth = auth
 	}

@@ -413,6 +413,7 @@ func (c Cluster) spread(ctx context.Context, res Result, on string, req *shoalv1
 			if err != nil {
 				return nil, err
 			}
+			c.vacant(&p, t)
 			res.Paths = append(res.Paths, p)
 		}
 	}

@@ -38,6 +38,7 @@ func settings(svc *shoalv1.Service) []setting {
 	add("Directory", task.GetDir())
 	add("Variables", each(task.GetEnv(), variableName)...)
 	add("Ports", each(svc.GetPorts(), func(p *shoalv1.Port) string { return portText(p) + " " + p.GetMode() })...)
+	add("Stable addresses", slotTexts(svc)...)
 	add("Mounts", each(ct.GetMounts(), mountText)...)
 	add("Secrets", each(task.GetSecrets(), blobText)...)
 	add("Configs", each(task.GetConfigs(), blobText)...)
@@ -58,6 +59,21 @@ func settings(svc *shoalv1.Service) []setting {
 	add("Labels", pairs(sp.GetLabels())...)
 	add("Labels of tasks", pairs(task.GetLabels())...)
 	return out
+}
+
+// maxSlots bounds the stable addresses that the page lists.
+const maxSlots = 100
+
+// slotTexts returns the addresses that a service's slots keep.
+func slotTexts(svc *shoalv1.Service) []string {
+	all := svc.GetSlotAddrs()
+	if len(all) == 0 {
+		return []string{when(svc.GetStable(), "none yet")}
+	}
+	texts := each(all[:min(len(all), maxSlots)], func(k *shoalv1.SlotAddrs) string {
+		return amount("slot %v: ", k.GetSlot()) + strings.Join(k.GetAddrs(), ", ")
+	})
+	return append(texts, amount("and %v more", int64(len(all)-maxSlots)))
 }
 
 func variableName(variable string) string {

@@ -49,6 +49,9 @@ var exceptions = []struct {
 	// Docker's services lack these.
 	{"AllowFrom AllowTo Balance OnMissingVolume Ports.Addr Ports.Floating Egress", viaDocker, "Swarm lacks it"},
 	{"Task.SingleWriter Task.WriterLease", viaDocker, "Swarm lacks it"},
+	{"StableAddresses Networks.ReplicaAddrs", viaDocker, "Swarm lacks it"},
+	{"Networks.ReplicaAddrs", viaStack, "the plan of a deploy sets it, where the cluster allows the address"},
+	{"Networks.Spare", viaUsers, "a deploy sends it for its other services, and it isn't stored"},
 	{"Routes", viaDocker, "Swarm lacks it, and a label sets it"},
 	{"Task.Container.API", viaDocker | viaStack, "Swarm and Compose lack it, and a label sets it"},
 	{"Attach ListenTimeout Ports.NAT", viaDocker | viaStack, "Swarm and Compose lack it"},

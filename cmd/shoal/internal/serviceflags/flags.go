@@ -23,7 +23,7 @@ var topics = [][]setting{
 	processSettings, dnsSettings, linkSettings, envSettings, labelSettings, logSettings,
 	healthSettings, resourceSettings, imageSettings, containerSettings, mountSettings,
 	{checkTask},
-	secretSettings, networkSettings, portSettings, allowSettings, balanceSettings,
+	secretSettings, networkSettings, stableSettings, portSettings, allowSettings, balanceSettings,
 	routeSettings,
 	replicaSettings, placementSettings, restartSettings, rolloutSettings, writerSettings,
 }

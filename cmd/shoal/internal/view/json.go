@@ -28,6 +28,7 @@ type ServiceJSON struct {
 	spec.Service
 	Spec        serviceSpecJSON `json:"spec"`
 	VIPs        []vipsJSON      `json:"vips,omitempty"`
+	SlotAddrs   []slotAddrsJSON `json:"slot_addrs,omitempty"`
 	IngressName string          `json:"ingress_name,omitempty"`
 	Created     time.Time       `json:"created"`
 	Running     int             `json:"running"`
@@ -77,6 +78,9 @@ func ToServiceJSON(s *shoalv1.Service, nets client.Names) (ServiceJSON, error) {
 	}
 	for _, a := range v.VIPs {
 		out.VIPs = append(out.VIPs, vipsJSON{a, nets.Of(a.Network)})
+	}
+	for _, k := range v.SlotAddrs {
+		out.SlotAddrs = append(out.SlotAddrs, slotAddrsJSON{k, nets.Of(k.Network)})
 	}
 	if v.Ingress != "" {
 		out.IngressName = nets.Of(v.Ingress)

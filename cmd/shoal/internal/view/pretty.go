@@ -145,6 +145,7 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 	for _, a := range v.VIPs {
 		p.line(0, "Virtual IP", fmt.Sprintf("%s on %s", strings.Trim(fmt.Sprint(a.Addrs), "[]"), nets.Of(a.Network)))
 	}
+	prettyStable(p, v, nets)
 	p.line(0, "Endpoint Mode", v.Spec.EndpointMode)
 	p.line(0, "Egress", v.Spec.Egress)
 	prettyBalance(p, v.Spec.Balance)

@@ -69,7 +69,7 @@ services:
         egress: public, publish: ["public:8443:8443"]}
   alone:
     image: plain
-    deploy: {x-shoal: {single-writer: true, writer-lease: 7s}}
+    deploy: {x-shoal: {single-writer: true, writer-lease: 7s, stable-addresses: true}}
 networks: {app: {}}
 volumes: {data: {driver: local, driver_opts: {type: tmpfs, device: tmpfs}}}
 secrets: {pw: {external: true}}
