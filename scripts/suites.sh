@@ -126,10 +126,10 @@ declare -A topics=(
   [addresses]='bird egress holder'
   [attached]='cni engine engineprune podman'
   [containers]='backup container examples image inside isolation outlive ownnet registry volume volumemove'
-  [data]='data datamembers dataunpinned'
+  [data]='data datamembers dataunpinned stableclusters'
   [docker]='differential docker dockernode dockerterminal'
   [faults]='calm chaos files large names readdress service'
-  [network]='attack causes compare fastpath firewalladvice flood scenes sceneupgrade sockets'
+  [network]='attack causes compare fastpath firewalladvice flood scenes sceneupgrade sockets stable'
   [routes]='canary proxy routecerts routeorders'
   [door]='door'
 )

@@ -76,7 +76,7 @@ func update(g *generator) {
 func tune(g *generator) {
 	name, _ := g.service()
 	s := pick(g, Settings...)
-	g.command(name, "svc update %s%s %s", s.Flag, g.singleWriter(), name)
+	g.command(name, "svc update %s%s%s %s", s.Flag, g.singleWriter(), g.stableAddresses(), name)
 	if s.Undo != "" {
 		g.later(func() { g.command(name, "svc update %s %s", s.Undo, name) })
 	}
@@ -87,6 +87,11 @@ func tune(g *generator) {
 func (g *generator) singleWriter() string {
 	const on = " --single-writer=true --writer-lease=10s"
 	return []string{on, "", on, " --single-writer=false"}[g.release%4]
+}
+
+// stableAddresses returns a flag that turns stable addresses on or off, or none. It draws nothing either.
+func (g *generator) stableAddresses() string {
+	return []string{" --stable-addresses=true", "", " --stable-addresses=false"}[g.release%3]
 }
 
 func badRelease(g *generator) {

@@ -177,6 +177,9 @@ func (t *turn) checkFlags(name string, was, is service) {
 	if on := t.Flag("single-writer"); on != "" {
 		t.want(name, "single-writer", spec.GetTask().GetSingleWriter(), on)
 	}
+	if on := t.Flag("stable-addresses"); on != "" {
+		t.want(name, "stable-addresses", is.GetStable(), on)
+	}
 	spec = proto.CloneOf(spec)
 	spec.Docker = "" // what Docker's client once posted
 	text, _ := json.Marshal(spec)

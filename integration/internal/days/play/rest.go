@@ -16,6 +16,7 @@ import (
 
 // checkRest checks that the machines run what the managers have stored (promises 3 and 4).
 func (t *turn) checkRest() {
+	t.checkAddresses()
 	for name, n := range t.now.nodes {
 		if on := name != t.off; on != (n.Status == "ready") || on && (!n.Voter || !n.Containers) {
 			t.report("3/node-state", name, nil, "it is %s, voter: %t", n.Status, n.Voter)
