@@ -172,7 +172,7 @@ func appendContent(b []byte, ep spec.Endpoint, gone bool) []byte {
 	for _, a := range ep.Aliases {
 		b = appendString(b, a)
 	}
-	if ep.Tenure != 0 {
+	if ep.Tenure != 0 { // a field after this one needs it written in any case
 		b = binary.AppendUvarint(b, ep.Tenure)
 	}
 	return b

@@ -20,6 +20,7 @@ func drawEndpoint(t *rapid.T) spec.Endpoint {
 		Task: str.Draw(t, "task"), TaskName: str.Draw(t, "name"), Hostname: str.Draw(t, "host"), Service: str.Draw(t, "service"),
 		Slot: rapid.Int().Draw(t, "slot"), Network: str.Draw(t, "network"), State: spec.EndpointState(rapid.IntRange(0, 2).Draw(t, "state")),
 	}
+	ep.Tenure = rapid.Uint64().Draw(t, "tenure")
 	for range rapid.IntRange(0, 3).Draw(t, "addrs") {
 		if rapid.Bool().Draw(t, "v6") {
 			ep.Addrs = append(ep.Addrs, netip.AddrFrom16([16]byte(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "addr"))))

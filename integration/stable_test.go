@@ -104,16 +104,22 @@ func TestOneTaskHasAStableAddress(t *testing.T) {
 	}
 	s.ok("node1", "shoal node update --availability pause node1")
 	s.ok("node1", "shoal node update --availability pause node3")
-	s.whoami("one", 1, "--network app --ip 10.9.0.50 --ip fd00:9::50 --hostname {{.Task.ID}}")
+	s.whoami("one", 1, "--network app --ip 10.9.0.50 --ip fd00:9::50 --vip 10.9.0.51 --hostname {{.Task.ID}} "+
+		"--allow-from app")
 	s.ok("node1", "shoal node update --availability active node3")
 	old := s.replica("node2")
 	far, near := s.reaches(old, "node1", "node3"), s.reaches(old, "node2")
+	balanced, _, err := s.ask("node1", "10.9.0.51:80")
+	s.must(err)
 
 	t.Log("the replica's node is cut off")
 	s.must(s.Link("node2", false))
 	next := s.replica("node3")
 	s.wantReset(far)
 	open := s.reaches(next, "node1", "node3")
+	_ = balanced.SetDeadline(time.Now().Add(slow(time.Second)))
+	fmt.Fprint(balanced, "GET / HTTP/1.1\r\nHost: one\r\n\r\n")
+	s.wantReset([]net.Conn{balanced})
 
 	t.Log("it returns while no manager responds")
 	s.must(s.KillAgent("node1"))

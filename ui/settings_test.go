@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,5 +20,17 @@ func TestSpecificationHasNoSecretValues(t *testing.T) {
 	got := b.want(200, `["PASSWORD"]`, "GET", "/api/services/web", "")
 	if strings.Contains(got, "hidden") || !strings.Contains(got, "volume data at /data") {
 		t.Errorf("the specification is %s", got)
+	}
+}
+
+func TestSettingsListStableAddresses(t *testing.T) {
+	svc := &shoalv1.Service{Stable: true, SlotAddrs: []*shoalv1.SlotAddrs{
+		{Addrs: []string{"10.8.0.9"}}, {Slot: 2, Addrs: []string{"10.9.0.4", "fd00:9::4"}},
+	}}
+	if got, want := filled(slotTexts(svc)...), []string{"10.8.0.9", "slot 2: 10.9.0.4, fd00:9::4"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got := filled(slotTexts(&shoalv1.Service{})...); len(got) > 0 {
+		t.Errorf("a service without stable addresses has %q", got)
 	}
 }

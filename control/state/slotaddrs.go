@@ -232,7 +232,8 @@ func (sa slotAddrs) follow(v *service) (replace bool) {
 			continue
 		}
 		sa.adopt(v, t)
-		replace = replace || worth(t) == 0 && slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool {
+		stays := t.rev == v.rev && t.Desired == spec.DesiredRunning // also a lost one, which may be taken back
+		replace = replace || stays && slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool {
 			return a.Leaving == 0 && !subset(v.keptFor(t.Slot, a.Network), a.Addrs)
 		})
 	}
