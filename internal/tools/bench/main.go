@@ -12,6 +12,7 @@
 //	go run ./internal/tools/bench -containers
 //	go run ./internal/tools/bench -volumes
 //	go run ./internal/tools/bench -failover
+//	go run ./internal/tools/bench -multicast
 //	go run ./internal/tools/bench -routes
 //	vm/run --steady -- bin/bench -instructions -data-path auto
 //
@@ -60,6 +61,7 @@ func main() {
 	onlyContainers := flag.Bool("containers", false, "measure containers alone, beside Docker's if dockerd is installed")
 	onlyVolumes := flag.Bool("volumes", false, "measure the move of a volume alone, beside tar")
 	onlyFailover := flag.Bool("failover", false, "measure the failover of a floating address alone, beside keepalived")
+	onlyMulticast := flag.Bool("multicast", false, "measure multicast alone, beside a plain bridge")
 	onlyRoutes := flag.Bool("routes", false, "measure the proxy of routes alone, beside Traefik, Caddy and HAProxy")
 	onlyInstructions := flag.Bool("instructions", false, "count the instructions of virtual IPs and ports, beside a Swarm's; in 'vm/run --steady'")
 	// The two ends of -names, each a process of its own.
@@ -92,6 +94,8 @@ func main() {
 		err = b.containers()
 	case *onlyFailover:
 		err = b.failover()
+	case *onlyMulticast:
+		err = b.multicast()
 	case *onlyRoutes:
 		err = b.routes()
 	case *onlyVolumes:
