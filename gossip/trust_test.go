@@ -225,7 +225,7 @@ func testBadEpochHeals(t *testing.T) {
 // Fields that a later version adds, states and flags that this one does not know:
 // what it understands holds, and it passes on the rest.
 func TestLaterVersionsAreUnderstood(t *testing.T) {
-	raw := append(appendContent(nil, endpoint(1, 1, spec.EndpointActive), false), "\x00a field after the tenure"...)
+	raw := append(appendContent(nil, endpoint(1, 1, spec.EndpointActive), false), "\x00\x00a field after the groups"...)
 	d := &delta{node: "x", epoch: 1, seq: 3, full: true, sig: []byte{1}, changes: []change{newChange(2, endpoint(1, 2, 9), false), {seq: 3, raw: raw}}}
 	m := message{header: header{typ: msgDelta, from: "x", addr: nodeAddr(1)}, deltas: []*delta{d}}
 	got, err := decode(append(m.encode(), "and more"...))

@@ -22,6 +22,7 @@ var portable = []string{
 	"./control/...", "./ipam", "./internal/eventlog", // for snapshots
 	"./internal/routing", "./internal/calls", "./internal/ownnames", "./internal/volumehome",
 	"./internal/routeopt", "./internal/traefik", "./internal/htpasswd",
+	"./internal/multicast", "./reconcile/...", // for trace
 }
 
 // TestCommands checks the layers of the command line, with the files that a build for Windows would use. What only
