@@ -137,11 +137,6 @@ func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network) *network 
 		// Errors that another node's ovns reports come from the gateway address,
 		// which is a local address here as well.
 		set(VXLANDev, "net.ipv4.conf."+VXLANDev+".accept_local", "1")
-		// The kernel picks a source address for each new route. Without one on the route's device, it
-		// searches lo, where the gateway comes after all virtual IPs.
-		if i := slices.IndexFunc(n.Gateways, netip.Addr.Is4); i >= 0 {
-			s.Add(Addr{Netns: n.ns, Dev: VXLANDev, Prefix: host(n.Gateways[i])})
-		}
 	}
 	for _, g := range n.Gateways {
 		n.here[g] = true

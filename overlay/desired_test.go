@@ -122,21 +122,6 @@ func TestBridgeIsHereOnly(t *testing.T) {
 	}
 }
 
-// Without an address on the VXLAN device, the kernel reads all virtual IPs for each new route.
-func TestVXLANHasAnAddress(t *testing.T) {
-	v := sample()
-	s := overlay.Desired(v)
-	for _, n := range v.Networks {
-		first := slices.IndexFunc(n.Gateways, netip.Addr.Is4)
-		for i, g := range n.Gateways {
-			a := overlay.Addr{Netns: spec.OverlayNetns(v.Instance, n), Dev: overlay.VXLANDev, Prefix: netip.PrefixFrom(g, g.BitLen())}
-			if there := s.Get(a.Key()) != nil; there != (i == first) {
-				t.Errorf("network %s: gateway %s is on the VXLAN device: %t", n.Name, g, there)
-			}
-		}
-	}
-}
-
 func TestICC(t *testing.T) {
 	v := sample()
 	v.Networks = slices.Clone(v.Networks)

@@ -371,7 +371,7 @@ func (f *Fake) remove(o overlay.Object) {
 		}
 	case overlay.Addr:
 		for k, x := range f.objects {
-			if r, ok := x.(overlay.Route); ok && r.Netns == o.Netns && r.Src == o.Prefix.Addr() && !f.hasAddr(o.Netns, r.Src) {
+			if r, ok := x.(overlay.Route); ok && r.Netns == o.Netns && r.Src == o.Prefix.Addr() {
 				delete(f.objects, k)
 			}
 		}
