@@ -402,11 +402,14 @@ func u32(v uint32) []byte { return binary.NativeEndian.AppendUint32(nil, v) }
 
 // At makes a chain of a hook. It accepts what no rule decides about.
 func At(h reserved.Hook, rules ...Rule) Chain {
-	return Chain{Name: h.Chain, Type: nftables.ChainType(h.Type), Hook: hooks[h.At], Prio: h.Prio, Rules: rules}
+	c := Chain{Name: h.Chain, Type: nftables.ChainType(h.Type), Hook: hooks[h.At], Prio: h.Prio, Rules: rules}
+	if h.At == reserved.Ingress {
+		c.Hook = nftables.ChainHookIngress // not among hooks, because it has the number of prerouting
+	}
+	return c
 }
 
 var hooks = map[string]*nftables.ChainHook{
 	reserved.Prerouting: nftables.ChainHookPrerouting, reserved.Input: nftables.ChainHookInput, reserved.Forward: nftables.ChainHookForward,
 	reserved.Output: nftables.ChainHookOutput, reserved.Postrouting: nftables.ChainHookPostrouting,
-	reserved.Ingress: nftables.ChainHookIngress,
 }
