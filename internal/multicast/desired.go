@@ -1,11 +1,13 @@
 package multicast
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/ipam"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -62,15 +64,6 @@ func Announced(group netip.Addr) bool {
 		group != allHosts4 && group != allHosts6 && !solicitedNodes.Contains(group)
 }
 
-// BroadcastOf returns the broadcast address of an IPv4 subnet.
-func BroadcastOf(subnet netip.Prefix) netip.Addr {
-	b := subnet.Addr().As4()
-	for bit := subnet.Bits(); bit < 32; bit++ {
-		b[bit/8] |= 0x80 >> (bit % 8)
-	}
-	return netip.AddrFrom4(b)
-}
-
 // groupsOf returns all groups and broadcast addresses at which an endpoint receives.
 func groupsOf(n spec.Network, e *spec.Endpoint) (out []netip.Addr) {
 	for _, subnet := range n.Subnets {
@@ -79,7 +72,7 @@ func groupsOf(n spec.Network, e *spec.Endpoint) (out []netip.Addr) {
 		}
 		is4 := subnet.Addr().Is4()
 		if is4 {
-			out = append(out, allHosts4, Broadcast, BroadcastOf(subnet))
+			out = append(out, allHosts4, Broadcast, ipam.Last(subnet))
 		} else {
 			out = append(out, allHosts6)
 		}
@@ -100,10 +93,7 @@ func endpointsOn(v *spec.View, network string) (out []*spec.Endpoint) {
 			if a.Network != network || len(a.Addrs) == 0 {
 				continue
 			}
-			e := &spec.Endpoint{Task: b.Task, TaskName: b.Name, Service: b.Service, Addrs: a.Addrs, Node: v.Self}
-			if e.Service == "" {
-				e.Service = a.Service
-			}
+			e := &spec.Endpoint{Task: b.Task, Service: cmp.Or(b.Service, a.Service), Addrs: a.Addrs, Node: v.Self}
 			if announced := all.Find(b.Task, network, v.Self); announced != nil {
 				e.Groups = announced.Groups
 			}

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/shoalnet/shoal/ipam"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -39,7 +40,7 @@ func (m Member) Fate() string {
 // IsGroup reports whether an address is a multicast group, or a broadcast address of a network with some subnets.
 func IsGroup(a netip.Addr, subnets []netip.Prefix) bool {
 	return a.IsMulticast() || a == Broadcast || a.Is4() && slices.ContainsFunc(subnets, func(p netip.Prefix) bool {
-		return p.Contains(a) && a == BroadcastOf(p)
+		return p.Contains(a) && a == ipam.Last(p)
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 )
@@ -46,6 +47,17 @@ var (
 
 // Jump continues in another chain.
 func Jump(chain string) Rule { return Of(&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}) }
+
+// Goto continues in another chain, and doesn't come back.
+func Goto(chain string) Rule { return Of(&expr.Verdict{Kind: expr.VerdictGoto, Chain: chain}) }
+
+// AddrType is the type of an IP version's addresses in sets.
+func AddrType(v6 bool) nftables.SetDatatype {
+	if v6 {
+		return nftables.TypeIP6Addr
+	}
+	return nftables.TypeIPAddr
+}
 
 // MasqHigh masquerades to the ports from 32768 on, where Linux's own begin
 // (net.ipv4.ip_local_port_range): to any of these if random, otherwise to the sender's own

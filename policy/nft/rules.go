@@ -59,19 +59,12 @@ func name(set string, v6 bool) string {
 	return set
 }
 
-func addrType(v6 bool) nftables.SetDatatype {
-	if v6 {
-		return nftables.TypeIP6Addr
-	}
-	return nftables.TypeIPAddr
-}
-
 // sets are those that every table has.
 func sets() []nft.Set {
 	verdict, port, proto := nftables.TypeVerdict, nftables.TypeInetService, nftables.TypeInetProto
 	var out []nft.Set
 	for _, v6 := range families {
-		a := addrType(v6)
+		a := nft.AddrType(v6)
 		out = append(out, nft.Set{Name: name(setTasks, v6), Key: a})
 		for _, m := range []string{mapTo, mapFrom} {
 			out = append(out, nft.Set{Name: name(m, v6), Key: a, Data: &verdict})
@@ -83,7 +76,7 @@ func sets() []nft.Set {
 }
 
 func serviceSet(id string, v6 bool) nft.Set {
-	return nft.Set{Name: name(setService+id, v6), Key: addrType(v6)}
+	return nft.Set{Name: name(setService+id, v6), Key: nft.AddrType(v6)}
 }
 
 // r joins matches and statements to a rule.
@@ -91,10 +84,6 @@ var r = nft.Join
 
 // reg is the i-th 4-octet register, for concatenations.
 func reg(i uint32) uint32 { return unix.NFT_REG32_00 + i }
-
-func goTo(chain string) nft.Rule {
-	return nft.Of(&expr.Verdict{Kind: expr.VerdictGoto, Chain: chain})
-}
 
 // addr loads the source or destination address.
 func addr(source, v6 bool, to uint32) expr.Any {
@@ -158,14 +147,14 @@ func ruleset(n policy.Network) nft.Ruleset {
 	if n.Deny {
 		for _, p := range n.Subnets {
 			v6 := p.Addr().Is6()
-			check = append(check, r(nft.NFProto(v6), nft.DAddr(expr.CmpOpEq, p), nft.Of(nft.LoadDst(v6, 1)), nft.NotIn(name(setTasks, v6)), goTo(chainUnlisted)))
+			check = append(check, r(nft.NFProto(v6), nft.DAddr(expr.CmpOpEq, p), nft.Of(nft.LoadDst(v6, 1)), nft.NotIn(name(setTasks, v6)), nft.Goto(chainUnlisted)))
 		}
 	}
 	unlisted := []nft.Rule{
 		r(nft.Of(&expr.Meta{Key: expr.MetaKeyMARK, Register: 1}), nft.Masked(^uint32(0), reserved.MarkAnswer), nft.Accept),
-		r(ctEstablished, nft.CTDirection(0), goTo(chainRefuse)),
+		r(ctEstablished, nft.CTDirection(0), nft.Goto(chainRefuse)),
 		r(ctEstablished, nft.Accept),
-		goTo(chainRefuse),
+		nft.Goto(chainRefuse),
 	}
 	var refuse []nft.Rule
 	for _, v6 := range families {
@@ -242,7 +231,7 @@ func list(n policy.Network, l policy.List) []nft.Rule {
 			out = append(out, r(nft.NFProto(v6), peer, port, nft.Return))
 		}
 	}
-	out = append(out, goTo(chainUnlisted))
+	out = append(out, nft.Goto(chainUnlisted))
 	for i := range out {
 		out[i].Comment = "shoal " + nft.Digest(family, out[i].Exprs...)
 	}

@@ -100,7 +100,7 @@ func counting(f kern.Family) []nft.Chain {
 	}
 	return []nft.Chain{
 		nft.At(reserved.Show,
-			nft.Join(counted, nft.Of(&expr.Verdict{Kind: expr.VerdictGoto, Chain: chainShow})),
+			nft.Join(counted, nft.Goto(chainShow)),
 			nft.Join(hasAny(tcpSYN|tcpRST), fromReplica, nft.Of(loadVIP(f), markOfVIP), setRST(tcpRST), toStandIn)),
 		{Name: chainShow, Rules: []nft.Rule{
 			nft.Join(nft.L4Proto(unix.IPPROTO_SCTP), nft.Return),

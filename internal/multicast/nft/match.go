@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"net"
 
-	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
@@ -17,13 +16,6 @@ func name(set string, v6 bool) string {
 		return set + "-6"
 	}
 	return set
-}
-
-func addrType(v6 bool) nftables.SetDatatype {
-	if v6 {
-		return nftables.TypeIP6Addr
-	}
-	return nftables.TypeIPAddr
 }
 
 // compare compares register 1.

@@ -84,7 +84,7 @@ func tableOf(n multicast.Network, devices map[string]uint32) table {
 	verdict := nftables.TypeVerdict
 	for _, v6 := range families {
 		for _, m := range []string{name(mapSend, v6), name(mapTake, v6)} {
-			b.sets = append(b.sets, nft.Set{Name: m, Key: addrType(v6), Data: &verdict, Elems: b.elems[m]})
+			b.sets = append(b.sets, nft.Set{Name: m, Key: nft.AddrType(v6), Data: &verdict, Elems: b.elems[m]})
 		}
 		for _, service := range slices.Sorted(maps.Keys(n.Admissions)) {
 			b.sets = append(b.sets, admitted(service, n.Admissions[service], v6)...)
@@ -124,7 +124,7 @@ func (b *builder) group(g multicast.Group) {
 	if len(take) > 1 {
 		b.add(nft.Chain{Name: mapTake + suffix, Rules: append(take, nft.Drop)})
 		b.elems[name(mapTake, v6)] = append(b.elems[name(mapTake, v6)], nft.To(g.Addr.AsSlice(), mapTake+suffix))
-		end = nft.Of(&expr.Verdict{Kind: expr.VerdictGoto, Chain: mapTake + suffix})
+		end = nft.Goto(mapTake + suffix)
 	}
 	send := []nft.Rule{setMAC(etherSrc, spec.VTEPMAC(b.Node))}
 	if vx := b.devices[reserved.DevVXLAN]; vx != 0 {
@@ -184,7 +184,7 @@ func (b *builder) toTask(t multicast.Task) (rules []nft.Rule) {
 	deliver := r(dup(b.devices[t.Device]), nft.Return)
 	for _, v6 := range families {
 		anyPort, somePorts := admissionSets(t.Service, v6)
-		from, port := nft.LoadSrc(v6, unix.NFT_REG32_00), unix.NFT_REG32_00+addrType(v6).Bytes/4
+		from, port := nft.LoadSrc(v6, unix.NFT_REG32_00), unix.NFT_REG32_00+nft.AddrType(v6).Bytes/4
 		rules = append(rules,
 			r(is(v6), nft.Of(nft.LoadSrc(v6, 1)), nft.In(anyPort), deliver),
 			r(is(v6), laterFragment(v6), nft.Of(from, &expr.Immediate{Register: port, Data: []byte{0, 0}}), nft.In(somePorts), deliver),
@@ -201,8 +201,8 @@ func admissionSets(service string, v6 bool) (anyPort, somePorts string) {
 // admitted returns the sets of an Admission. Port 0 stands for a sender's later fragments, which have no port. They
 // are useless without their first one.
 func admitted(service string, in multicast.Admission, v6 bool) []nft.Set {
-	anyPort := nft.Set{Key: addrType(v6)}
-	somePorts := nft.Set{Key: nftables.MustConcatSetType(addrType(v6), nftables.TypeInetService)}
+	anyPort := nft.Set{Key: nft.AddrType(v6)}
+	somePorts := nft.Set{Key: nftables.MustConcatSetType(nft.AddrType(v6), nftables.TypeInetService)}
 	anyPort.Name, somePorts.Name = admissionSets(service, v6)
 	for _, a := range in.Any {
 		if a.Is6() == v6 {

@@ -14,8 +14,9 @@ import (
 var group = netip.MustParseAddrPort("239.1.2.3:5000")
 
 // multicast returns the option of a new network, if it is to carry multicast. It leaves the seed's choices alone.
+// The first network does, because a short run may make no other.
 func (w *world) multicast() []string {
-	if w.model.next%2 == 0 {
+	if w.model.next%2 == 1 {
 		return []string{"--opt", "multicast"}
 	}
 	return nil
