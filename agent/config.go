@@ -23,6 +23,7 @@ import (
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/defaults"
+	"github.com/shoalnet/shoal/internal/lan"
 	"github.com/shoalnet/shoal/internal/multicast"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/peer"
@@ -138,6 +139,7 @@ type Config struct {
 	FastPathReason string
 	Sockets        fastpath.SocketDataplane // nil: the rules balance every connection
 	Policy         policy.Dataplane         // nil: everything is allowed
+	LAN            lan.Kernel               // nil: the node gets no tasks on a LAN
 	Multicast      multicast.Kernel         // nil: no network carries multicast on this node
 	Proxy          ProxyMachine             // zero: the node serves no routes
 	Addresses      AddressMachine           // zero: the node holds no floating address

@@ -57,6 +57,7 @@ func (m *member) checks() []doctor.Check {
 		m.proxy.Check,
 		m.kernel.CheckPlanes,
 		m.groups.Check,
+		m.lans.Check,
 		m.kernel.CheckDrops,
 		m.kernel.CheckConflicts,
 		ownnet.Check(cfg.examiner()),

@@ -23,6 +23,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
+	"github.com/shoalnet/shoal/agent/internal/lans"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/metrics"
@@ -104,6 +105,7 @@ type member struct {
 	writers    *writers.Renewer
 	taskNode   *tasknode.Node
 	groups     *groups.Watcher
+	lans       *lans.Watcher
 	requests   *requestlog.Log
 	traffic    *usage.Traffic
 	images     *images.Keeper
@@ -216,6 +218,7 @@ func (m *member) start() error {
 	m.run(m.claims.Run)
 	m.run(m.claims.Keep)
 	m.run(m.groups.Run)
+	m.run(m.lans.Run)
 	return nil
 }
 

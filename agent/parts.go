@@ -19,6 +19,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
+	"github.com/shoalnet/shoal/agent/internal/lans"
 	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
@@ -116,12 +117,16 @@ func (m *member) buildNetwork(id identity.Identity) {
 	m.data = dataplane.New(dataplane.Config{
 		Self: id.NodeID, Instance: m.cfg.Instance, Overlay: m.cfg.Overlay, VIP: m.cfg.VIP, Ingress: m.cfg.Ingress,
 		FastPath: m.cfg.FastPath, Sockets: m.cfg.Sockets, Policy: m.cfg.Policy, Proxy: m.proxy.Plane, Names: m.dns.Plane,
-		Multicast: m.cfg.Multicast, Watch: m.cfg.WatchKernel, Poll: m.cfg.Poll, Sources: sources{m}, Log: m.log,
+		Multicast: m.cfg.Multicast, LAN: m.cfg.LAN, Watch: m.cfg.WatchKernel, Poll: m.cfg.Poll, Sources: sources{m}, Log: m.log,
 		OnPass: func(plane string, p reconcile.Pass) {
 			m.metrics.Passed(plane, p)
 			m.encryption.Observed()
+			if plane == "lan" {
+				m.lans.Passed()
+			}
 		},
 	})
+	m.lans = lans.New(lans.Config{Kernel: m.cfg.LAN, Waits: m.data.LANWaits, Changed: func() { m.taskNode.Publish() }})
 	m.kernel = &kernel.Reader{
 		Data: m.data, Instance: m.cfg.Instance, DataPath: m.cfg.VIP.Name(), ReadDrops: m.cfg.Drops,
 	}
@@ -168,7 +173,7 @@ func (m *member) buildTasks(id identity.Identity) {
 		Probed: m.paths.Probed, Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: m.cfg.examiner(),
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup,
-		AwaitRequests:  m.open.Wait,
+		AwaitRequests: m.open.Wait, Checkpoint: m.cache.Save,
 		FrozenDir:      filepath.Join(m.cfg.DataDir, "frozen"),
 		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Leases: m.writers, Journal: m.journal, Log: m.log,
 	})
@@ -178,7 +183,8 @@ func (m *member) buildTasks(id identity.Identity) {
 	})
 	m.taskNode = tasknode.New(tasknode.Config{
 		Self: m.self.Get, Assignment: m.assigned.Get, Managers: m.client, Tasks: m.tasks, Gossip: m.g, Data: m.data,
-		Reports: m.reports, Hear: m.hear, Annotate: m.groups.Annotate,
+		Reports: m.reports, Hear: m.hear,
+		Annotate: func(es []spec.Endpoint) []spec.Endpoint { return m.lans.Annotate(m.groups.Annotate(es)) },
 	})
 	m.traffic = &usage.Traffic{Tasks: m.tasks, Assignment: m.assigned.Get}
 }

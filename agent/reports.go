@@ -31,6 +31,7 @@ func (m *member) reported() report.Node {
 		Parts: []func(*shoalv1.ReportRequest){
 			m.images.Report,
 			m.plugins.Report,
+			m.lans.Report,
 			m.encryption.Report,
 			m.manager.Report,
 			m.renewal.Report,

@@ -62,7 +62,8 @@ func Prefixes(field string, in []string) ([]netip.Prefix, error) {
 func Network(n spec.Network) *shoalv1.Network {
 	return &shoalv1.Network{Id: n.ID, Name: n.Name, Driver: n.Driver, Labels: n.Labels, Subnets: texts(n.Subnets), Gateways: texts(n.Gateways),
 		IpRanges: texts(n.IPRanges), Vni: n.VNI, Mtu: int32(n.MTU), Internal: n.Internal, Options: n.Options, Version: n.Version, CreatedMs: n.Created, Node: n.Node, Policy: n.Policy, Encrypted: n.Encrypted, Unattachable: n.Unattachable,
-		Reserved: reserved(n.Reserved), IpamOptions: n.IPAMOptions}
+		Reserved: reserved(n.Reserved), IpamOptions: n.IPAMOptions,
+		Configs: networkConfigs(n.Configs), ConfigFrom: n.ConfigFrom, Parents: n.Parents}
 }
 
 func reserved(in map[string]netip.Addr) (out map[string]string) {
@@ -94,8 +95,11 @@ func ToReserved(in map[string]string) (out map[string]netip.Addr, _ error) {
 func ToNetwork(n *shoalv1.Network) (spec.Network, error) {
 	out := spec.Network{ID: n.GetId(), Name: n.GetName(), Driver: n.GetDriver(), Labels: n.GetLabels(), VNI: n.GetVni(), MTU: int(n.GetMtu()),
 		Internal: n.GetInternal(), Options: n.GetOptions(), Version: n.GetVersion(), Created: n.GetCreatedMs(), Node: n.GetNode(), Policy: n.GetPolicy(), Encrypted: n.GetEncrypted(), Unattachable: n.GetUnattachable()}
-	out.IPAMOptions = n.GetIpamOptions()
+	out.IPAMOptions, out.ConfigFrom, out.Parents = n.GetIpamOptions(), n.GetConfigFrom(), n.GetParents()
 	var err error
+	if out.Configs, err = toNetworkConfigs(n.GetConfigs()); err != nil {
+		return out, err
+	}
 	if out.Subnets, err = Prefixes("subnet", n.GetSubnets()); err != nil {
 		return out, err
 	}
@@ -345,7 +349,7 @@ func Service(s spec.Service, running int) *shoalv1.Service {
 	}
 	out.Stable, out.StableByDefault = s.Stable, s.StableByDefault
 	for _, k := range s.SlotAddrs {
-		out.SlotAddrs = append(out.SlotAddrs, &shoalv1.SlotAddrs{Slot: int32(k.Slot), Network: k.Network, Addrs: texts(k.Addrs)})
+		out.SlotAddrs = append(out.SlotAddrs, &shoalv1.SlotAddrs{Slot: int32(k.Slot), Network: k.Network, Addrs: texts(k.Addrs), Used: k.Used})
 	}
 	if s.Previous != nil {
 		out.PreviousSpec = ServiceSpec(*s.Previous)
@@ -387,7 +391,7 @@ func ToService(s *shoalv1.Service) (spec.Service, error) {
 		if err != nil {
 			return out, err
 		}
-		out.SlotAddrs = append(out.SlotAddrs, spec.SlotAddrs{Slot: int(k.GetSlot()), Network: k.GetNetwork(), Addrs: addrs})
+		out.SlotAddrs = append(out.SlotAddrs, spec.SlotAddrs{Slot: int(k.GetSlot()), Network: k.GetNetwork(), Addrs: addrs, Used: k.GetUsed()})
 	}
 	for _, v := range s.GetVips() {
 		addrs, err := Addrs("virtual IP of "+out.Spec.Name, v.GetAddrs())

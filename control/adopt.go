@@ -78,7 +78,13 @@ func adoption(st *state.State, r *shoalv1.AdoptRequest) (commands []state.Comman
 		if err != nil {
 			return nil, invalid(err)
 		}
-		n.Driver, n.Node, n.VNI, n.Version = spec.DriverBridge, r.Node, 0, 0
+		n.Node, n.VNI, n.Version = r.Node, 0, 0
+		if n.OnLAN() || n.ConfigOnly() {
+			// Only admins decide who is on a LAN.
+			return nil, invalid(fmt.Errorf("network %s is for the LAN, and can't come along: remove it with its containers, "+
+				"and create it again in the cluster", n.Name))
+		}
+		n.Driver = spec.DriverBridge
 		if own[n.ID] = try(state.Command{CreateNetwork: &state.CreateNetwork{Network: n}}) == nil; own[n.ID] {
 			continue
 		}

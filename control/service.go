@@ -39,7 +39,7 @@ func (s *service) read(fn func(*state.State) error) error {
 // newNetwork returns the network that a request asks for.
 func newNetwork(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, error) {
 	n := spec.Network{ID: id, Name: r.Name, Driver: r.Driver, Labels: r.Labels, MTU: int(r.Mtu), Internal: r.Internal, Options: r.Options, Node: r.Node, Unattachable: r.Unattachable, Created: time.Now().UnixMilli()}
-	n.IPAMOptions = r.IpamOptions
+	n.IPAMOptions, n.ConfigFrom = r.IpamOptions, r.GetConfigFrom()
 	err := spec.ValidatePolicy(r.Policy)
 	if err != nil {
 		return n, invalid(err)
@@ -64,6 +64,11 @@ func newNetwork(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, error
 	}
 	if n.Encrypted, _, err = spec.ParseEncrypted(n.Options); err != nil {
 		return n, invalid(err)
+	}
+	if r.GetConfigOnly() {
+		if n, err = configOnly(n); err != nil {
+			return n, invalid(err)
+		}
 	}
 	return n, nil
 }
@@ -129,7 +134,7 @@ func (s *service) ListNetworks(_ context.Context, req *connect.Request[shoalv1.L
 }
 
 func (s *service) RemoveNetwork(ctx context.Context, req *connect.Request[shoalv1.RemoveNetworkRequest]) (*connect.Response[shoalv1.RemoveNetworkResponse], error) {
-	_, err := s.proposeWhenFree(ctx, state.Command{RemoveNetwork: &state.RemoveNetwork{Ref: req.Msg.Ref}})
+	_, err := s.proposeWhenFree(ctx, state.Command{RemoveNetwork: &state.RemoveNetwork{Ref: req.Msg.Ref, Node: req.Msg.GetNode()}})
 	return connect.NewResponse(&shoalv1.RemoveNetworkResponse{}), err
 }
 
@@ -651,6 +656,10 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 		now = s.m.withCapacity(now, r.NanoCpus, r.Memory, r.EngineLabels)
 		now = s.m.withEncryption(now, r)
 		now = s.m.withPlugins(now, r.GetVolumePlugins())
+	}
+	// First, so that a node which becomes ready has its devices.
+	if err := s.m.hearLAN(ctx, r.Node, r.GetLan()); err != nil {
+		return nil, err
 	}
 	if known.Status != spec.NodeReady && !r.Wiring && !r.Halting || !now.SameOfItself(known) {
 		if err := s.m.spend(ctx, r.Node); err != nil {

@@ -43,6 +43,7 @@ type managers struct {
 	of       *Assignment
 	present  map[string]bool
 	networks []spec.Network
+	lans     []spec.Network
 	assigned *spec.Catalog
 	services *spec.Catalog  // those of assigned that are on the present networks
 	copies   []spec.Service // of services, if the assignment has a list instead of a Catalog
@@ -68,10 +69,13 @@ func (k *managers) take(in inputs, present map[string]bool) {
 	was := *k
 	*k = managers{of: a, present: present, agents: slices.Clip(k.agents), partners: a.Partners(in.self)}
 	for _, n := range a.Networks {
-		if present[n.ID] && n.Wired() {
+		if present[n.ID] && n.OnLAN() {
+			k.lans = append(k.lans, n)
+		} else if present[n.ID] && n.Wired() {
 			k.networks = append(k.networks, n)
 		}
 	}
+	spec.SortNetworks(k.lans)
 	spec.SortNetworks(k.networks)
 	k.follow(was)
 	if len(a.Services) > 0 {
@@ -168,7 +172,7 @@ func compose(in inputs) *spec.View {
 		}
 		k.take(in, present)
 		v.Networks, v.Agents, v.Labels = k.networks, append(k.agents, in.own...), k.labels
-		v.Services, v.Catalog, v.Entries = k.copies, k.services, k.entries
+		v.Services, v.Catalog, v.Entries, v.LANs = k.copies, k.services, k.entries, k.lans
 		for _, n := range left.note(k.services, k.networks) {
 			if !present[n.ID] {
 				present, v.Networks = maps.Clone(present), append(slices.Clone(v.Networks), n)
@@ -196,6 +200,9 @@ func compose(in inputs) *spec.View {
 		})
 		if known {
 			s.Ports, s.Service, s.Egress = hostPorts[s.Task], services[s.Task], in.egresses[s.Task]
+			s.OnLAN = slices.ContainsFunc(s.Attachments, func(a spec.Attachment) bool {
+				return slices.ContainsFunc(v.LANs, func(n spec.Network) bool { return n.ID == a.Network })
+			})
 			if was := left.removed(s.Service); was != nil {
 				s.Ports = slices.DeleteFunc(slices.Clone(was.Ports), func(p spec.Port) bool { return p.Mode != spec.PortHost })
 			}

@@ -22,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/lan"
 	"github.com/shoalnet/shoal/internal/multicast"
 	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -62,6 +63,8 @@ type Config struct {
 	Policy   policy.Dataplane         // nil: everything is allowed
 	// Multicast is nil if no network carries multicast on this node.
 	Multicast multicast.Kernel
+	// LAN is nil if the node puts no tasks on a LAN.
+	LAN lan.Kernel
 	// Proxy makes the loop of the proxy's plane. If it is nil or returns nil, the node serves no routes.
 	Proxy func(reconcile.Options) ProxyLoop
 	// Names makes the loop that passes what Sources.Names got to another process. It may be nil, or return nil.
@@ -127,7 +130,8 @@ type Dataplane struct {
 	Multicast *Loop[multicast.State]
 
 	cfg      Config
-	planes   []Plane // the overlay first
+	lan      *lan.Target // nil without Config.LAN
+	planes   []Plane     // the overlay first
 	gossip   Gossip
 	wake     chan struct{} // size 1
 	progress *progress
@@ -191,6 +195,10 @@ func New(cfg Config) *Dataplane {
 		d.Multicast = newLoop(part[multicast.State]{"multicast", multicast.Desired, multicast.Reads, d.readsMulticast},
 			multicast.Target{Kernel: cfg.Multicast}, options(len(d.planes)))
 		d.planes = append(d.planes, d.Multicast)
+	}
+	if cfg.LAN != nil {
+		d.lan = lan.NewTarget(cfg.LAN)
+		d.planes = append(d.planes, lanPlane{reconcile.New("lan", d.lan, options(len(d.planes))), d})
 	}
 	if cfg.Proxy != nil {
 		if loop := cfg.Proxy(options(len(d.planes))); loop != nil {

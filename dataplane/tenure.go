@@ -40,7 +40,7 @@ type tenant struct {
 func (k *tenures) settle(v *spec.View) {
 	k.follow(v)
 	if v.Complete {
-		k.networks = v.Networks
+		k.networks = v.WithLANs()
 	}
 	if len(k.current) == 0 && !slices.ContainsFunc(v.Away, func(e spec.Endpoint) bool { return e.Tenure != 0 }) {
 		return

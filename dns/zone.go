@@ -95,7 +95,7 @@ func NewZone(v *spec.View, o ZoneOptions) *Zone { return emptyZone.Update(v, o) 
 // grows with what has changed between the two.
 func (z *Zone) Update(v *spec.View, o ZoneOptions) *Zone {
 	out := &Zone{networks: make(map[string]*network, len(v.Networks)), nodes: z.nodeNames(o.Nodes, v.Peers), listed: o.Nodes, services: v.AllServices(), endpoints: v.AllEndpoints()}
-	for _, n := range v.Networks {
+	for _, n := range v.WithLANs() {
 		out.networks[n.ID] = &network{name: lower(n.Name), gateways: n.Gateways, subnets: n.Subnets}
 	}
 	for _, p := range v.Peers {

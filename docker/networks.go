@@ -21,6 +21,10 @@ var mtuOptions = []string{"com.docker.network.driver.mtu", "mtu"}
 // policyOption is the option by which Docker's users set a network's policy (spec.PolicyDeny).
 const policyOption = "policy"
 
+// lanOptions are those that a network on the LAN follows, or refuses because it would seem safer than it is.
+var lanOptions = []string{spec.OptParent, spec.OptMacvlanMode, spec.OptIPVLANMode, spec.OptIPVLANFlag, spec.OptMTU, spec.OptMTUDocker,
+	spec.OptEncrypted, spec.OptICC, policyOption}
+
 // ToNetwork is a network as Docker's clients ask for it, in Shoal's words. The error is
 // [ErrUnsupported] if Shoal lacks what is asked for. [FitNetwork] returns the warnings.
 func ToNetwork(in network.CreateRequest) (*shoalv1.CreateNetworkRequest, error) {
@@ -31,10 +35,13 @@ func ToNetwork(in network.CreateRequest) (*shoalv1.CreateNetworkRequest, error) 
 		return nil, fmt.Errorf("network name cannot be blank")
 	case in.Ingress:
 		return nil, unsupported("ingress networks are not supported: published ports work without one")
-	case in.ConfigOnly || in.ConfigFrom != nil && in.ConfigFrom.Network != "":
-		return nil, unsupported("config-only networks are not supported: give each network its own configuration")
-	case out.Driver != spec.DriverOverlay && out.Driver != spec.DriverBridge:
-		return nil, unsupported("network driver %s is not supported: use overlay", out.Driver)
+	case in.ConfigOnly:
+		out.Driver, out.ConfigOnly = "", true
+	case out.Driver != spec.DriverOverlay && out.Driver != spec.DriverBridge && !spec.OnLAN(out.Driver):
+		return nil, unsupported("network driver %s is not supported: use overlay, macvlan or ipvlan", out.Driver)
+	}
+	if in.ConfigFrom != nil {
+		out.ConfigFrom = in.ConfigFrom.Network
 	}
 	for _, k := range mtuOptions {
 		if v, ok := out.Options[k]; ok {
@@ -89,6 +96,14 @@ func FitNetwork(in network.CreateRequest) (out network.CreateRequest, warnings [
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	out = in
 	out.Options = withoutKeys(in.Options, func(key, value string) bool {
+		if in.ConfigOnly || spec.OnLAN(in.Driver) {
+			known := slices.Contains(lanOptions, key)
+			if !known {
+				warn("option %s is ignored: the options are %s, %s, %s and %s", key,
+					spec.OptParent, spec.OptMTU, spec.OptMacvlanMode, spec.OptIPVLANFlag)
+			}
+			return !known
+		}
 		switch key {
 		case spec.OptMTU, spec.OptMTUDocker, spec.OptEncrypted, spec.OptICC, policyOption:
 			return false
@@ -139,7 +154,8 @@ func multicastOptions(all map[string]string) map[string]string {
 
 // FitAttachments returns the networks of a service, with the cluster's default network in place of two networks
 // that only a swarm has. These are each node's bridge, and the ingress network, which carries the published ports
-// of a service whose own networks are internal. find tells whether a network exists, and whether it is internal.
+// of a service whose own networks are internal or on the LAN. find tells whether a network exists, and whether it is
+// one of these.
 func FitAttachments(in []swarm.NetworkAttachmentConfig, publishes bool, find func(ref string) (exists, internal bool),
 ) (out []swarm.NetworkAttachmentConfig, warnings []string) {
 	closed := len(in) > 0

@@ -272,7 +272,12 @@ func Network(w *shoalv1.Network) (network.Network, error) {
 	if err != nil {
 		return network.Network{}, err
 	}
-	out := network.Network{Name: n.Name, ID: n.ID, Created: instant(n.Created), Scope: Scope(n.Driver), Driver: n.Driver, EnableIPv4: true, Internal: n.Internal, Attachable: !n.Unattachable,
+	if ids := slices.Sorted(maps.Keys(n.Configs)); len(ids) > 0 {
+		c := n.Configs[ids[0]]
+		n.Subnets, n.Gateways, n.IPRanges, n.Reserved, n.Options = c.Subnets, c.Gateways, c.IPRanges, c.Reserved, c.Options
+	}
+	out := network.Network{ConfigOnly: n.ConfigOnly(), ConfigFrom: network.ConfigReference{Network: n.ConfigFrom},
+		Name: n.Name, ID: n.ID, Created: instant(n.Created), Scope: Scope(n.Driver), Driver: n.Driver, EnableIPv4: true, Internal: n.Internal, Attachable: !n.Unattachable,
 		Options: networkOptions(n), Labels: orEmpty(n.Labels), IPAM: network.IPAM{Driver: "default", Options: n.IPAMOptions, Config: []network.IPAMConfig{}}}
 	for i, s := range n.Subnets {
 		c := network.IPAMConfig{Subnet: s}

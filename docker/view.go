@@ -111,7 +111,7 @@ func ServiceView(w *shoalv1.Service, nets []*shoalv1.Network) (Object, error) {
 
 // Scope is where Docker says that a network of a driver is known.
 func Scope(driver string) string {
-	if driver == spec.DriverOverlay {
+	if driver == spec.DriverOverlay || spec.OnLAN(driver) {
 		return "swarm"
 	}
 	return "local"

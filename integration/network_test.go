@@ -65,7 +65,7 @@ func TestNetworkOptions(t *testing.T) {
 		"overlaps 10.77.0.0/24 of":      "shoal net create --subnet 10.77.0.0/16 x",
 		"overlaps the host's route":     "shoal net create --subnet 172.30.0.0/16 x",
 		"host bits set":                 "shoal net create --subnet 10.99.0.1/24 x",
-		"driver \"macvlan\" is unknown": "shoal net create -d macvlan x",
+		"driver \"weave\" is unknown": "shoal net create -d weave x",
 		"network wide exists already":   "shoal net create wide",
 		"no such network: nosuch":       "shoal net inspect nosuch",
 		"is built in":                   "shoal net rm host",

@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"fmt"
+	"maps"
 	"math/bits"
 	"net/netip"
 	"slices"
@@ -111,6 +112,20 @@ func (s *Space) Cursor() netip.Addr { return s.cursor }
 // SetCursor puts a cursor back. One outside of the ranges starts the search at
 // the next range.
 func (s *Space) SetCursor(a netip.Addr) { s.cursor = a }
+
+// Inherit takes the addresses and the cursor of a Space of the same subnet, which may have other ranges. It fails if
+// one of these addresses is reserved here.
+func (s *Space) Inherit(from *Space) error {
+	for _, a := range slices.SortedFunc(maps.Keys(from.holders), netip.Addr.Compare) {
+		if holder := from.holders[a]; s.holders[a] != holder {
+			if err := s.Take(a, holder); err != nil {
+				return fmt.Errorf("%s has the address %s, so it can't be reserved", holder, a)
+			}
+		}
+	}
+	s.cursor = from.cursor
+	return nil
+}
 
 // InUse counts the addresses given out, asked for or next-fit.
 func (s *Space) InUse() int { return len(s.holders) - s.fixed }

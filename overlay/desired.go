@@ -254,6 +254,11 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 					}
 				}
 			}
+			if b.OnLAN && !n.Internal {
+				// The LAN has the default route, and may have the clients of a published port.
+				s.addFirst(wayBack(b.Netns, eth, number, x))
+				ethMetric += reserved.MetricBehindLAN
+			}
 			if !n.Internal && !hasDefault[x.Is6()] && handsOver(b, a, nets, x.Is6()) {
 				s.addFirst(wayBack(b.Netns, eth, number, x))
 			} else if !n.Internal && !hasDefault[x.Is6()] {

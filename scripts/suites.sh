@@ -233,7 +233,7 @@ suite_vm-long() {
         'overlay/vxlan:TestEncrypted';;
     rest)
       slow guests vm-long \
-        'integration:TestLimits TestContainersInGuest TestMulticast' \
+        'integration:TestLimits TestContainersInGuest TestMulticast TestLANInGuest' \
         'fastpath/tc:TestOnePortAgain TestResets TestSockets TestReplicaIsGone TestReplicaGoesWhileConnecting:^(busy|at_once|other=1)$' \
         -- \
         'vip/ipvs' \

@@ -44,7 +44,8 @@ func (v *View) Changes(was *View) Change {
 		!maps.EqualFunc(v.Former, was.Former, slices.Equal) {
 		c |= ChangedPeers
 	}
-	if !equal(v.Networks, was.Networks, func(a, b *Network) bool { return a.ID == b.ID && a.Version == b.Version }) {
+	same := func(a, b *Network) bool { return a.ID == b.ID && a.Version == b.Version }
+	if !equal(v.Networks, was.Networks, same) || !equal(v.LANs, was.LANs, same) {
 		c |= ChangedNetworks
 	}
 	if !v.sameAddresses(was) {
@@ -149,7 +150,7 @@ func differing[T any](a, b []T, order func(a, b *T) int, same func(a, b *T) bool
 func (s *Sandbox) equal(o *Sandbox) bool {
 	return s.Foreign == o.Foreign && s.Task == o.Task && s.Service == o.Service && s.Name == o.Name && s.Netns == o.Netns && s.DNSPort == o.DNSPort &&
 		s.Egress == o.Egress && s.Handover == o.Handover && s.NoLoopback6 == o.NoLoopback6 &&
-		s.Stopping == o.Stopping && s.Yielded == o.Yielded &&
+		s.Stopping == o.Stopping && s.Yielded == o.Yielded && s.OnLAN == o.OnLAN &&
 		slices.Equal(s.Ports, o.Ports) && equal(s.Attachments, o.Attachments, func(a, b *Attachment) bool {
 		return a.Network == b.Network && a.Iface == b.Iface && a.Joined == b.Joined && a.Leaving == b.Leaving && a.Fixed == b.Fixed && a.MAC == b.MAC && a.Service == b.Service &&
 			a.Tenure == b.Tenure &&

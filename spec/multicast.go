@@ -56,8 +56,11 @@ func parseMulticast(opts map[string]string) (int, error) {
 	}
 }
 
-// NeedsLevel returns the feature level that the network's options need, because older managers refuse them.
+// NeedsLevel returns the feature level that the network's driver and options need, because older managers refuse them.
 func (n Network) NeedsLevel() (level int, what string) {
+	if n.OnLAN() {
+		return LevelLAN, "driver " + n.Driver
+	}
 	if _, ok := n.Options[OptMulticast]; ok {
 		return LevelMulticast, "options." + OptMulticast
 	}

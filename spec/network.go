@@ -77,12 +77,18 @@ type Network struct {
 	Policy string `json:"policy,omitempty" level:"6"`
 	// Unattachable is set if workers can't attach containers of other programs.
 	Unattachable bool `json:"unattachable,omitempty" level:"7"`
+	// Configs are those of a config-only network, by node ID. They are replaced, never changed. Its driver is DriverNull.
+	Configs map[string]NetworkConfig `json:"configs,omitempty" level:"19"`
+	// ConfigFrom is the name of the config-only network that a network on the LAN is made from. Parents then has the
+	// option parent of each node that has a config, by node ID.
+	ConfigFrom string            `json:"config_from,omitempty" level:"19"`
+	Parents    map[string]string `json:"parents,omitempty" level:"19"`
 }
 
 // Clone returns a deep copy.
 func (n Network) Clone() Network {
 	n.Labels, n.Options, n.Reserved = maps.Clone(n.Labels), maps.Clone(n.Options), maps.Clone(n.Reserved)
-	n.IPAMOptions = maps.Clone(n.IPAMOptions)
+	n.IPAMOptions, n.Configs, n.Parents = maps.Clone(n.IPAMOptions), maps.Clone(n.Configs), maps.Clone(n.Parents)
 	n.Subnets, n.Gateways, n.IPRanges = slices.Clone(n.Subnets), slices.Clone(n.Gateways), slices.Clone(n.IPRanges)
 	return n
 }
@@ -93,7 +99,7 @@ func (n Network) Validate() error {
 		return err
 	}
 	switch n.Driver {
-	case DriverOverlay:
+	case DriverOverlay, DriverMacvlan, DriverIPVLAN:
 	case DriverBridge:
 		if n.Node == "" {
 			return fmt.Errorf("network %s: driver %s needs a node", n.Name, n.Driver)
@@ -104,9 +110,14 @@ func (n Network) Validate() error {
 		}
 		return nil
 	default:
-		return fmt.Errorf("network %s: driver %q is unknown: use %s or %s", n.Name, n.Driver, DriverOverlay, DriverBridge)
+		return fmt.Errorf("network %s: driver %q is unknown: use %s, %s, %s or %s", n.Name, n.Driver,
+			DriverOverlay, DriverBridge, DriverMacvlan, DriverIPVLAN)
 	}
-	if err := cmp.Or(ValidateOptions(n.Options), ValidatePolicy(n.Policy)); err != nil {
+	err := ValidateOptions(n.Options)
+	if n.OnLAN() {
+		err = n.validateLAN()
+	}
+	if err := cmp.Or(err, ValidatePolicy(n.Policy)); err != nil {
 		return fmt.Errorf("network %s: %w", n.Name, err)
 	}
 	if len(n.Subnets) == 0 || len(n.Subnets) != len(n.Gateways) {

@@ -589,7 +589,8 @@ type Service struct {
 	// slot and network. Nodes are not told of them.
 	Stable    bool        `json:"stable,omitempty" level:"18"`
 	SlotAddrs []SlotAddrs `json:"slot_addrs,omitempty" level:"18"`
-	// StableByDefault is set if the service was created with a volume for each slot, when all nodes knew stable addresses.
+	// StableByDefault is set if the service was created with a volume for each slot, or has joined a LAN, when all nodes
+	// knew stable addresses.
 	StableByDefault bool `json:"stable_by_default,omitempty" level:"18"`
 }
 

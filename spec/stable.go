@@ -22,12 +22,30 @@ type SlotAddrs struct {
 	Slot    int          `json:"slot,omitempty" level:"18"`
 	Network string       `json:"network,omitempty" level:"18"` // ID
 	Addrs   []netip.Addr `json:"addrs,omitempty" level:"18"`
+	// Used is set on a LAN once a task has had them. Until then the slot gets others if a machine there has one.
+	Used bool `json:"used,omitempty" level:"19"`
 }
 
 // AsksStableAddresses reports whether the spec turns stable addresses on, or chooses an address. A service can also have
 // them by default: see [Service.Stable].
 func (s ServiceSpec) AsksStableAddresses() bool {
 	return s.StableAddresses == StableOn || s.choosesAddress()
+}
+
+// MayBeStable reports whether the spec leaves room for stable addresses by default: it doesn't ask to start first.
+func (s ServiceSpec) MayBeStable() bool {
+	first := func(asked *UpdateConfig, is UpdateConfig) bool {
+		return asked != nil && asked.Order == StartFirst && is.Order == StartFirst
+	}
+	return !s.Job() && !first(s.Update, s.UpdatePolicy()) && !first(s.Rollback, s.RollbackPolicy())
+}
+
+// InForce returns a policy of the service's spec as it applies: with stable addresses, old tasks stop first.
+func (s *Service) InForce(p UpdateConfig) UpdateConfig {
+	if s.Stable {
+		p.Order = StopFirst
+	}
+	return p
 }
 
 func (s ServiceSpec) choosesAddress() bool {

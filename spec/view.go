@@ -135,6 +135,7 @@ type Sandbox struct {
 	DNSPort     uint16       // 127.0.0.11:53 in the task is redirected to 127.0.0.11:DNSPort; 0: not
 	Handover    Handover
 	NoLoopback6 bool // the task's sysctls switch IPv6 off on lo
+	OnLAN       bool // an attachment is to one of the View's LANs
 	// Stopping is set while a task that took connections is being stopped.
 	Stopping bool
 	// Yielded tells which attachments take no new connections: those whose Leaving is not 0, and at most this.
@@ -190,6 +191,7 @@ type View struct {
 	// Networks are those this node takes part in, by ID: because a task here is
 	// on them, or because a published port leads there (Service.Ingress).
 	Networks []Network
+	LANs     []Network // those of macvlan and ipvlan, by ID; they aren't among Networks, but have services and endpoints
 	Services []Service // those on Networks, by ID; read them by [View.AllServices]
 	Catalog  *Catalog  // has them if Services is empty, as in an agent's Views
 	// Ruled is nil, or has the services for their rules: also the removed ones, and on the networks that they have

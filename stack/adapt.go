@@ -45,7 +45,7 @@ func (o origin) adapt(s swarmService) (out swarm.ServiceSpec, warnings []string,
 		n := o.networks[a.Target]
 		t.Networks[i].Target = cmp.Or(n.Name, a.Target)
 		if n.Name != spec.DriverBridge {
-			internal[n.Name] = n.Internal
+			internal[n.Name] = n.Internal || spec.OnLAN(n.Driver)
 		}
 	}
 	publishes := out.EndpointSpec != nil && len(out.EndpointSpec.Ports) > 0

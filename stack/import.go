@@ -42,7 +42,9 @@ func (p *Plan) fit(now cluster) {
 	var fixed, free []networkRequest
 	for _, n := range p.objects.Networks {
 		i := -1
-		if n.IPAM != nil && now.networks[n.Name] == nil {
+		if spec.OnLAN(n.Driver) {
+			n = p.fitConfig(n, now)
+		} else if n.IPAM != nil && now.networks[n.Name] == nil {
 			i = slices.IndexFunc(n.IPAM.Config, func(c network.IPAMConfig) bool { return slices.ContainsFunc(taken, c.Subnet.Overlaps) })
 		}
 		if i < 0 {

@@ -35,7 +35,10 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 		return ch, nil
 	}
 	want.Unattachable = !n.Attachable // a file that doesn't ask for it also accepts an imported network
-	if err := spec.ValidateOptions(want.Options); err != nil {
+	if err = spec.ValidateOptions(want.Options); spec.OnLAN(want.Driver) {
+		err = spec.ValidateLANOptions(want.Driver, want.Options)
+	}
+	if err != nil {
 		return ch, fmt.Errorf("network %s: %w", n.Name, err)
 	}
 	return ch, p.keepNetwork(n, is, want)
@@ -122,6 +125,8 @@ func networkDifferences(is *shoalv1.Network, want *shoalv1.CreateNetworkRequest)
 	}
 	sorted := func(list []string) []string { return slices.Sorted(slices.Values(list)) }
 	differ("driver", is.Driver, want.Driver)
+	differ("parent", text("", is.Options[spec.OptParent]), text("", want.Options[spec.OptParent]))
+	differ("mode", spec.Network{Options: is.Options}.LANMode(), spec.Network{Options: want.Options}.LANMode())
 	differ("internal", is.Internal, want.Internal)
 	differ("mtu", text("", is.Mtu), text("", want.Mtu))
 	differ("policy", cmp.Or(is.Policy, spec.PolicyAllow), cmp.Or(want.Policy, spec.PolicyAllow))

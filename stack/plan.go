@@ -526,6 +526,7 @@ func (p *Plan) Changed() bool {
 // service is the spec that a service is to have.
 func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.ServiceSpec, warnings []string, err error) {
 	is := v.deployed(now.services[v.Spec.Name])
+	warnings = fitLANs(&v.Spec, now, p.objects.Networks)
 	posted, fitted, err := now.identified(v.Spec)
 	if err != nil {
 		return out, nil, err

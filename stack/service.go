@@ -255,7 +255,7 @@ func (f *File) attachments(stack string, s types.ServiceConfig) (out []swarm.Net
 	slices.SortFunc(out, func(a, b swarm.NetworkAttachmentConfig) int { return cmp.Compare(a.Target, b.Target) })
 	return docker.FitAttachments(out, len(s.Ports) > 0, func(name string) (exists, internal bool) {
 		n, exists := made[name]
-		return exists, n.Internal
+		return exists, n.Internal || spec.OnLAN(n.Driver)
 	})
 }
 

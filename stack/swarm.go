@@ -74,7 +74,7 @@ func ReadSwarm(ctx context.Context, host string) (*Swarm, error) {
 	}
 	for _, n := range networks {
 		if n.Scope == "swarm" && !n.Ingress {
-			req, warnings := docker.FitNetwork(toRequest(n))
+			req, warnings := docker.FitNetwork(withConfig(toRequest(n), n.ConfigFrom.Network, networks))
 			o.Networks = append(o.Networks, req)
 			warn("network", n.Name, warnings)
 		}

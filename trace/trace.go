@@ -358,6 +358,10 @@ func (c Cluster) from(ctx context.Context, res Result, src end, name string, por
 	case src.node != nil:
 		on = src.node.Id
 	default:
+		if t, addr := c.lanEnd(dst); t != nil && dst.node == nil {
+			req.LanTask, req.Src = t.GetId(), src.addr.String()
+			return c.spread(ctx, res, t.GetNode(), req, dst, []string{addr})
+		}
 		// From outside: the packet comes to the node that has the address.
 		if dst.node == nil {
 			return res.no("trace to NODE:PORT, with a port that is published (see 'shoal svc ls')", "%s is outside of the cluster, from where only published ports are reachable, at the nodes' addresses", src.label), nil
@@ -604,8 +608,11 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 		if resp.Tunnel != nil {
 			to = resp.Tunnel.To
 		}
-		holder := c.holder(c.floating(to))
+		holder, onLAN := c.holder(c.floating(to)), c.onLAN(to)
 		i := slices.IndexFunc(c.Nodes, func(n *shoalv1.NodeInfo) bool {
+			if onLAN != nil {
+				return n.Id == onLAN.GetNode()
+			}
 			return n.Id != on && (n == holder || n.Addr == to || n.DataPathAddr == to || encryptedTo(n, to))
 		})
 		if i < 0 {
@@ -623,6 +630,11 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 			p.Verdict, p.Hint = down(n)
 			p.Cause = cause.New(cause.NodeDown, cause.Node, n.Name)
 			return p, nil
+		}
+		if onLAN != nil {
+			if next.LanTask = onLAN.GetId(); onLAN.GetNode() != on {
+				p.Doubts = append(p.Doubts, "the switches and routers between "+node+" and "+c.Nodes[i].Name)
+			}
 		}
 		came = leg{on, c.Nodes[i].Id, encryptedTo(c.Nodes[i], to)}
 		on, req = came.to, next

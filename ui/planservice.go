@@ -91,7 +91,7 @@ func (p *plan) rollBack(svc *shoalv1.Service) error {
 	if err != nil {
 		return err
 	}
-	p.replace("Replicas that differ from the previous version are", client.Desired(svc), previous.RollbackPolicy())
+	p.replace("Replicas that differ from the previous version are", client.Desired(svc), inForce(svc, previous.RollbackPolicy()))
 	return nil
 }
 
@@ -139,12 +139,17 @@ func (p *plan) pin(ctx context.Context, c *client.Client, svc *shoalv1.Service, 
 	return p.Image
 }
 
+// inForce returns a policy as it applies to a service.
+func inForce(svc *shoalv1.Service, p spec.UpdateConfig) spec.UpdateConfig {
+	return (&spec.Service{Stable: svc.GetStable()}).InForce(p)
+}
+
 func (p *plan) replaceAll(svc *shoalv1.Service, with *shoalv1.ServiceSpec) error {
 	next, err := api.ToServiceSpec(with)
 	if err != nil {
 		return err
 	}
-	p.replace(prose.Many(client.Desired(svc), "replica is", "replicas are"), client.Desired(svc), next.UpdatePolicy())
+	p.replace(prose.Many(client.Desired(svc), "replica is", "replicas are"), client.Desired(svc), inForce(svc, next.UpdatePolicy()))
 	return nil
 }
 

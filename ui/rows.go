@@ -90,6 +90,7 @@ type networkRow struct {
 	Internal  bool     `json:"internal,omitempty"`
 	Encrypted bool     `json:"encrypted,omitempty"`
 	Multicast bool     `json:"multicast,omitempty"`
+	Parent    string   `json:"parent,omitempty"` // of a network on the LAN
 	Deny      bool     `json:"deny,omitempty"`
 	Isolated  bool     `json:"isolated,omitempty"` // its tasks don't reach each other
 	Fault     string   `json:"fault,omitempty"`    // what is wrong between its nodes
@@ -143,8 +144,22 @@ func portText(p *shoalv1.Port) string {
 
 func toNetwork(n *shoalv1.Network) networkRow {
 	return networkRow{Name: n.Name, Driver: n.Driver, Subnets: n.Subnets, Internal: n.Internal, Encrypted: n.Encrypted, Deny: n.Policy == "deny",
+		Parent:    parentOf(n),
 		Multicast: spec.Network{Options: n.GetOptions()}.MulticastRate() > 0,
 		Isolated:  !spec.Network{Options: n.Options}.ICC()}
+}
+
+// parentOf says on which devices a network is, if it is on the LAN.
+func parentOf(n *shoalv1.Network) string {
+	switch {
+	case !spec.OnLAN(n.GetDriver()):
+		return ""
+	case n.GetConfigFrom() != "":
+		return "the devices of " + n.GetConfigFrom()
+	case n.GetOptions()[spec.OptParent] == "":
+		return "the device in its subnet"
+	}
+	return n.GetOptions()[spec.OptParent]
 }
 
 // failedStates are the ends of a task that nobody asked for.

@@ -129,7 +129,11 @@ func (s *State) ownerOfIP(ip netip.Addr) string {
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.networks)) {
 		w := s.networks[id]
-		if slices.ContainsFunc(w.Subnets, func(p netip.Prefix) bool { return p.Contains(ip) }) {
+		in := func(p netip.Prefix) bool { return p.Contains(ip) }
+		if w.OnLAN() && slices.ContainsFunc(givenOut(w.Network), in) {
+			return "in the range that network " + w.Name + " gives to tasks"
+		}
+		if !w.OnLAN() && slices.ContainsFunc(w.Subnets, in) {
 			return "in the subnet of network " + w.Name
 		}
 	}
@@ -266,7 +270,7 @@ func (s *State) egressNetwork(sp spec.ServiceSpec) (string, error) {
 	}
 	for _, a := range sp.Networks {
 		switch n := s.networks[a.Network]; {
-		case !n.Wired() || n.Internal:
+		case !n.Wired() || n.Internal || n.OnLAN():
 		case n.Driver == spec.DriverOverlay:
 			return n.ID, nil
 		default:

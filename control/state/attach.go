@@ -21,6 +21,9 @@ func (s *State) Attachable(node, ref string) (spec.Network, error) {
 		return spec.Network{}, err
 	case !w.Wired():
 		return spec.Network{}, failf(ErrInvalid, "network %s has no addresses: attach containers to an overlay network", w.Name)
+	case w.OnLAN():
+		return spec.Network{}, failf(ErrInvalid, "containers of other programs can't be attached to network %s: "+
+			"use their runtime's own driver %s", w.Name, w.Driver)
 	case w.Unattachable && s.RoleOf(node) != spec.RoleManager:
 		return spec.Network{}, failf(ErrInvalid, "network %s was created with --attachable=false, and node %s is a worker: run the container on a manager, or use another network", w.Name, s.nodeName(node))
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/base32"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -222,6 +223,10 @@ func (s *State) setCanary(v *service, sp spec.ServiceSpec, cmd *UpdateService) e
 // checkCanary reports why a service can't have two versions with these specs. fresh is set for a new version.
 // A stack file can change what both versions share, because its former text undoes that.
 func (s *State) checkCanary(v *service, old, sp spec.ServiceSpec, fresh, byFile bool) error {
+	if v.Stable && s.slotAddrs().onLAN(v) {
+		return errors.New("it keeps its addresses on the LAN, and two versions of a slot can't share one: " +
+			"update it without a canary, or with --stable-addresses=false first")
+	}
 	if err := cmp.Or(old.ValidateCanary(), sp.ValidateCanary()); err != nil || !fresh {
 		return err
 	}

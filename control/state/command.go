@@ -48,6 +48,7 @@ type Command struct {
 	UpdateNode    *UpdateNode    `json:"update_node,omitempty"`
 	SetNodeStatus *SetNodeStatus `json:"set_node_status,omitempty"`
 	SetCutOff     *SetCutOff     `json:"set_cut_off,omitempty" level:"15"`
+	ReportLAN     *ReportLAN     `json:"report_lan,omitempty" level:"19"`
 	RemoveNode    *RemoveNode    `json:"remove_node,omitempty"`
 	ReportTasks   *ReportTasks   `json:"report_tasks,omitempty"`
 	Schedule      *Schedule      `json:"schedule,omitempty"`
@@ -127,6 +128,8 @@ type CreateNetwork struct {
 // RemoveNetwork removes a network that nothing uses.
 type RemoveNetwork struct {
 	Ref string `json:"ref"`
+	// Node is the ID of a node whose part of a config-only network is removed, and nothing else.
+	Node string `json:"node,omitempty" level:"19"`
 }
 
 // ConnectNetwork attaches a standalone task or a service that runs, with all of

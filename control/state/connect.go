@@ -196,6 +196,9 @@ func (s *State) connectNetwork(c *ConnectNetwork) Result {
 	if err == nil {
 		err = s.onNode(t.Name, s.nodes[t.Node], want)
 	}
+	if err == nil {
+		err = lans{s}.checkTask(t.Name, s.nodes[t.Node], t.Spec.Owner, []spec.NetworkAttachment{add})
+	}
 	if err != nil {
 		return Result{Err: err}
 	}

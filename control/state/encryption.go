@@ -24,7 +24,7 @@ func (s *State) encrypt(n *spec.Network) error {
 	switch {
 	case asked && n.Driver == spec.DriverBridge:
 		return fmt.Errorf("driver %s is for one node, so there is nothing to encrypt: omit the option %s", n.Driver, spec.OptEncrypted)
-	case n.Driver == spec.DriverBridge || !s.cluster.Encrypt:
+	case n.Driver == spec.DriverBridge || n.OnLAN() || !s.cluster.Encrypt:
 	case given && !asked:
 		return errors.New("this cluster encrypts all networks ('shoal init --encrypt')")
 	default:

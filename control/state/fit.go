@@ -61,6 +61,7 @@ func (s *State) taskRules(constraints []string, nets []spec.NetworkAttachment, i
 			out = append(out, rule{name: c, fits: fits})
 		}
 	}
+	out = append(out, lans{s}.rules(nets)...)
 	for _, w := range pins {
 		out = append(out, rule{name: fmt.Sprintf("node.name==%s of bridge network %s", s.nodeName(w.Node), w.Name),
 			fits: func(n spec.Node) bool { return n.ID == w.Node }})
@@ -100,13 +101,17 @@ func (s *State) specLevel(sp spec.ServiceSpec) int {
 }
 
 // netLevel is the level that a node must have for tasks on these networks: older ones would let
-// pass what a network's policy denies, or drop its multicast.
+// pass what a network's policy denies, drop its multicast, or not know its driver.
 func (s *State) netLevel(nets []spec.NetworkAttachment) (level int) {
 	for _, a := range nets {
-		if n := s.networks[a.Network]; n != nil && n.MulticastRate() > 0 {
-			return spec.LevelMulticast
-		} else if n != nil && n.Policy == spec.PolicyDeny {
-			level = 6
+		switch n := s.networks[a.Network]; {
+		case n == nil:
+		case n.OnLAN():
+			level = max(level, spec.LevelLAN)
+		case n.MulticastRate() > 0:
+			level = max(level, spec.LevelMulticast)
+		case n.Policy == spec.PolicyDeny:
+			level = max(level, 6)
 		}
 	}
 	return level

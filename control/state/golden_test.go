@@ -201,6 +201,9 @@ func everyKind(c *cluster) {
 		c.must(Command{UpdateTask: &UpdateTask{Ref: "three", Restart: &always}})
 		refuse(Command{SetEncryption: &SetEncryption{}})
 	}
+	if c.level >= spec.LevelLAN {
+		c.must(Command{ReportLAN: &ReportLAN{Node: ns[0].id, Devices: []spec.Device{{Name: "eth0"}}}})
+	}
 	if c.level >= 8 {
 		for _, cmd := range []func(spec.Blob) Command{
 			func(b spec.Blob) Command { return Command{CreateBlob: &CreateBlob{Blob: b}} },

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -75,6 +76,9 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	if err := spec.ValidateName("network", n.Name); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
+	if n.ConfigOnly() {
+		return configs{s}.add(n)
+	}
 	if _, ok := s.netNames[n.Name]; ok {
 		return Result{Err: failf(ErrExists, "network %s exists already", n.Name)}
 	}
@@ -84,8 +88,9 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	if n.Driver == "" {
 		n.Driver = spec.DriverOverlay
 	}
-	if !n.Wired() {
-		return Result{Err: failf(ErrInvalid, "network %s: driver %q is unknown: use %s or %s", n.Name, n.Driver, spec.DriverOverlay, spec.DriverBridge)}
+	if !n.Wired() || n.OnLAN() && s.rules < spec.LevelLAN {
+		return Result{Err: failf(ErrInvalid, "network %s: driver %q is unknown: use %s, %s, %s or %s", n.Name, n.Driver,
+			spec.DriverOverlay, spec.DriverBridge, spec.DriverMacvlan, spec.DriverIPVLAN)}
 	}
 	fail := func(kind, err error) Result {
 		return Result{Err: failf(kind, "network %s: %w", n.Name, err)}
@@ -99,7 +104,16 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	} else {
 		n.Node = ""
 	}
-	if err := spec.ValidateOptions(n.Options); err != nil {
+	if n.ConfigFrom != "" {
+		if err := (configs{s}).fill(&n); err != nil {
+			return fail(ErrInvalid, err)
+		}
+	}
+	taken, err := s.blocks(c.HostRoutes), spec.ValidateOptions(n.Options)
+	if l := (lans{s}); n.OnLAN() {
+		taken, err = l.blocks(), cmp.Or(l.checkNew(n, c), l.checkShared(n))
+	}
+	if err != nil {
 		return fail(ErrInvalid, err)
 	}
 	for _, k := range []string{spec.OptMTUDocker, spec.OptMTU} {
@@ -113,7 +127,6 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	if len(n.Subnets) > maxSubnets {
 		return fail(ErrInvalid, fmt.Errorf("%d subnets: the most allowed is %d", len(n.Subnets), maxSubnets))
 	}
-	taken := s.blocks(c.HostRoutes)
 	fromPool := len(n.Subnets) == 0
 	if fromPool {
 		if len(n.Gateways) > 0 {
@@ -291,6 +304,12 @@ func (s *State) removeNetwork(c *RemoveNetwork) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
+	if n.ConfigOnly() {
+		return configs{s}.remove(n, c.Node)
+	}
+	if c.Node != "" {
+		return Result{Err: &NotFoundError{"network", c.Ref}}
+	}
 	if !n.Wired() {
 		return Result{Err: failf(ErrInvalid, "network %s is built in and can't be removed", n.Name)}
 	}
@@ -350,6 +369,9 @@ func (s *State) resolve(in []spec.NetworkAttachment) ([]spec.NetworkAttachment, 
 		n, err := s.network(a.Network)
 		if err != nil {
 			return nil, err
+		}
+		if n.ConfigOnly() {
+			return nil, failf(ErrInvalid, "network %s only has settings: use a network that was created with --config-from %[1]s", n.Name)
 		}
 		if slices.ContainsFunc(out, func(o spec.NetworkAttachment) bool { return o.Network == n.ID }) {
 			return nil, failf(ErrInvalid, "network %s is given twice", n.Name)

@@ -28,7 +28,7 @@ func (s *State) ports(old spec.Service, sp spec.ServiceSpec) (out []spec.Port, i
 	wayOut := false
 	for _, a := range sp.Networks {
 		n := s.networks[a.Network]
-		if !n.Wired() || n.Internal {
+		if !n.Wired() || n.Internal || n.OnLAN() {
 			continue
 		}
 		wayOut = true
@@ -37,6 +37,9 @@ func (s *State) ports(old spec.Service, sp spec.ServiceSpec) (out []spec.Port, i
 		}
 	}
 	switch {
+	case !wayOut && len(lansAmong(s.networks, sp.Networks)) > 0:
+		return nil, "", failf(ErrInvalid, "service %s: ports can't be published on the LAN, where each replica has its own "+
+			"address: leave them out, or add an overlay network that isn't internal", sp.Name)
 	case !wayOut:
 		return nil, "", failf(ErrInvalid, "service %s: published ports need a network that isn't internal, and this service is on internal networks, host or none only: add one with --network", sp.Name)
 	case mesh && ingress == "":
@@ -173,8 +176,12 @@ func (s *State) checkTaskPorts(name string, ports []spec.Port, nets []spec.Netwo
 	}
 	if !slices.ContainsFunc(nets, func(a spec.NetworkAttachment) bool {
 		w := s.networks[a.Network]
-		return w.Wired() && !w.Internal
+		return w.Wired() && !w.Internal && !w.OnLAN()
 	}) {
+		if len(lansAmong(s.networks, nets)) > 0 {
+			return failf(ErrInvalid, "task %s: ports can't be published on the LAN, where it has its own address: "+
+				"leave them out, or add another network", name)
+		}
 		return failf(ErrInvalid, "task %s: published ports need a network that isn't internal: add one with --network", name)
 	}
 	for _, p := range ports {

@@ -109,7 +109,7 @@ func (s *State) serviceSpec(in spec.ServiceSpec) (spec.ServiceSpec, error) {
 			return sp, failf(ErrInvalid, "service %s: endpoint mode %s has no virtual addresses, but %s is asked for", sp.Name, spec.EndpointModeDNSRR, a.Addrs[0])
 		}
 	}
-	return sp, nil
+	return sp, lans{s}.checkService(sp)
 }
 
 // vips allocates what sp needs, keeping what old has where that still fits.
@@ -133,7 +133,7 @@ func (s *State) vips(old spec.Service, sp spec.ServiceSpec, u *undo) ([]spec.VIP
 	}
 	var out []spec.VIPs
 	for _, a := range sp.Networks {
-		if !s.networks[a.Network].Wired() {
+		if w := s.networks[a.Network]; !w.Wired() || w.OnLAN() {
 			continue
 		}
 		addrs := old.VIPsOn(a.Network)
@@ -326,7 +326,11 @@ func (s *State) dirty(v *service) bool {
 // rewireAll brings the tasks of a service to the networks of sp.
 func (s *State) rewireAll(v *service, sp spec.ServiceSpec, u *undo) error {
 	want := taskNetworks(sp)
+	onLAN := len(lansAmong(s.networks, want)) > 0
 	for _, t := range v.tasks {
+		if n := s.nodes[t.Node]; onLAN && n != nil && n.Level < spec.LevelLAN {
+			continue // its node would take the LAN for an overlay, so it is replaced
+		}
 		if t.holds() && t.Live() && unwired(t.wants()) == unwired(want) { // the others are replaced
 			if err := s.rewire(t, want, u); err != nil {
 				return fmt.Errorf("service %s: %w", sp.Name, err)

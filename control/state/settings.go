@@ -79,7 +79,7 @@ func (s *State) openCluster(c *OpenCluster) Result {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
 	for _, w := range s.Networks() {
-		if slices.ContainsFunc(w.Subnets, func(p netip.Prefix) bool { return p.Contains(c.Node.Addr) }) {
+		if !w.OnLAN() && slices.ContainsFunc(w.Subnets, func(p netip.Prefix) bool { return p.Contains(c.Node.Addr) }) {
 			return Result{Err: failf(ErrInUse, "address %s is in network %s: advertise another", c.Node.Addr, w.Name)}
 		}
 	}

@@ -613,7 +613,11 @@ func checkInvariants(t tb, s *State) {
 				}
 				ports = append(ports, p)
 			}
-			if vip := v.Spec.EndpointMode == spec.EndpointModeVIP; vip != (len(v.VIPs) > 0) && wired(v.Spec.Networks) || (vip && wired(v.Spec.Networks) && len(v.VIPs) != len(v.Spec.Networks)) {
+			vips := len(v.Spec.Networks) - len(lansAmong(s.networks, v.Spec.Networks))
+			if v.Spec.EndpointMode != spec.EndpointModeVIP {
+				vips = 0
+			}
+			if wired(v.Spec.Networks) && len(v.VIPs) != vips {
 				t.Fatalf("service %s mode %s has VIPs %v", v.Spec.Name, v.Spec.EndpointMode, v.VIPs)
 			}
 		}
@@ -688,7 +692,11 @@ func checkInvariants(t tb, s *State) {
 		if n.Wired() {
 			vnis[n.VNI] = id
 		}
-		for _, p := range n.Subnets {
+		own := n.Subnets
+		if n.OnLAN() {
+			own = givenOut(n.Network)
+		}
+		for _, p := range own {
 			if slices.ContainsFunc(subnets, p.Overlaps) {
 				t.Fatalf("subnet %s overlaps another", p)
 			}

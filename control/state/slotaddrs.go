@@ -90,9 +90,16 @@ func overlap(a, b []netip.Addr) bool {
 
 // suitsStable reports whether a service that has the default uses stable addresses with its present spec. The default
 // gives way to settings that rule them out, so it makes no spec invalid.
-func (v *service) suitsStable() bool {
+func (sa slotAddrs) suitsStable(v *service) bool {
+	if sa.onLAN(v) {
+		return v.Spec.MayBeStable() && !v.Canary.Active()
+	}
 	return v.hasSlotVolumes() && !v.Spec.Job() && unwired(v.Spec.Networks) == "" &&
 		v.Spec.UpdatePolicy().Order == spec.StopFirst && v.Spec.RollbackPolicy().Order == spec.StopFirst
+}
+
+func (sa slotAddrs) onLAN(v *service) bool {
+	return len(lansAmong(sa.networks, v.Spec.Networks)) > 0
 }
 
 // behind returns the names of the nodes that can't tell which of two tasks has an address.
@@ -105,7 +112,7 @@ func (sa slotAddrs) behind() (names []string) {
 
 // begin gives a new service the default, if it applies.
 func (sa slotAddrs) begin(v *service, rules int) {
-	v.StableByDefault = rules >= spec.LevelStableAddresses && v.suitsStable() && len(sa.behind()) == 0
+	v.StableByDefault = rules >= spec.LevelStableAddresses && sa.suitsStable(v) && len(sa.behind()) == 0
 }
 
 // prepare checks a service's next spec, and takes the addresses that it chooses. u undoes that.
@@ -214,8 +221,9 @@ func (sa slotAddrs) drop(v *service, u *undo, over func(spec.SlotAddrs) bool) {
 // follow brings the slots' addresses in line with a spec that the service has got. It reports whether a replica has to
 // be replaced, because it lacks its slot's address.
 func (sa slotAddrs) follow(v *service) (replace bool) {
+	v.StableByDefault = v.StableByDefault || sa.onLAN(v) && len(sa.behind()) == 0
 	v.Stable = !v.removed &&
-		(v.Spec.AsksStableAddresses() || v.Spec.StableAddresses == "" && v.StableByDefault && v.suitsStable())
+		(v.Spec.AsksStableAddresses() || v.Spec.StableAddresses == "" && v.StableByDefault && sa.suitsStable(v))
 	sa.drop(v, new(undo), func(k spec.SlotAddrs) bool { return !v.Stable || !v.On(k.Network) })
 	if !v.Stable {
 		return false
@@ -276,6 +284,7 @@ func (sa slotAddrs) adopt(v *service, t *task) {
 			v.keep(spec.SlotAddrs{Slot: t.Slot, Network: a.Network, Addrs: slices.Clone(a.Addrs)})
 		}
 	}
+	noteUsed(sa.networks, v, t)
 }
 
 // busy reports whether a task that may run has one of a slot's addresses.

@@ -49,6 +49,8 @@ type snapshot struct {
 
 	Leases   []WriterLease   `json:"leases,omitempty" level:"14"`
 	Requests []requestRecord `json:"requests,omitempty" level:"14"`
+
+	Devices []nodeDevices `json:"devices,omitempty" level:"19"`
 }
 
 type networkSnapshot struct {
@@ -101,6 +103,9 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 		out.Nodes = append(out.Nodes, s.nodes[id].Node)
 		if s.nodes[id].expelled {
 			out.Expelled = append(out.Expelled, id)
+		}
+		if devices := s.nodes[id].devices; devices != nil {
+			out.Devices = append(out.Devices, nodeDevices{id, devices})
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.blobs)) {
@@ -225,6 +230,11 @@ func restore(b []byte) (*State, error) {
 			return nil, fmt.Errorf("node %s: its ID or its number %d is duplicated or out of range", n.Name, n.Number)
 		}
 		s.addNode(&node{Node: n, tasks: map[string]*task{}})
+	}
+	for _, d := range in.Devices {
+		if n := s.nodes[d.Node]; n != nil {
+			n.devices = d.Devices
+		}
 	}
 	for _, id := range in.Expelled {
 		if s.nodes[id] == nil {

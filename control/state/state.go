@@ -121,6 +121,7 @@ type node struct {
 	// expelled: it was a manager, and the cluster was made anew without it. It is
 	// still listed for people, and counts nowhere.
 	expelled bool
+	devices  []spec.Device // that can be parents; other nodes aren't told of them
 
 	networks  map[string]bool // on which its tasks have addresses, by ID
 	live      int             // tasks
@@ -559,6 +560,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.setNodeStatus(c.SetNodeStatus)
 	case c.SetCutOff != nil:
 		return c.SetCutOff.apply(s.nodes, s.setNode)
+	case c.ReportLAN != nil:
+		return LANReports{s}.apply(c.ReportLAN)
 	case c.RemoveNode != nil:
 		return s.removeNode(c.RemoveNode)
 	case c.ReportTasks != nil:

@@ -74,15 +74,15 @@ func TestRefusals(t *testing.T) {
 		{sub("b", "192.168.0.0/24"), ErrInvalid, "network b: subnet 192.168.0.0/24 overlaps 192.168.0.1/32, which is reserved (address of node n1): choose another"},
 		{sub("b", "10.7.0.1/24"), ErrInvalid, "network b: subnet 10.7.0.1/24 has host bits set: did you mean 10.7.0.0/24"},
 		{sub("b", "10.7.0.0/24", "10.7.0.128/25"), ErrInvalid, "network b: subnets 10.7.0.0/24 and 10.7.0.128/25 overlap"},
-		{net(spec.Network{Name: "b", Driver: "macvlan"}), ErrInvalid, `network b: driver "macvlan" is unknown: use overlay or bridge`},
+		{net(spec.Network{Name: "b", Driver: "weave"}), ErrInvalid, `network b: driver "weave" is unknown: use overlay, bridge, macvlan or ipvlan`},
 		{net(spec.Network{Name: "b", VNI: app.VNI}), ErrInUse, fmt.Sprintf("network b: VNI %d is taken by network app", app.VNI)},
 		{net(spec.Network{Name: "b", Gateways: addrs("10.7.0.1")}), ErrInvalid, "network b: a gateway needs a subnet: give --subnet"},
 		{net(spec.Network{Name: "b", Subnets: []netip.Prefix{netip.MustParsePrefix("10.7.0.0/24")}, Gateways: addrs("10.7.0.255")}), ErrInvalid, "network b: gateway 10.7.0.255 is the network or broadcast address of 10.7.0.0/24"},
 		{net(spec.Network{Name: "b", IPRanges: []netip.Prefix{netip.MustParsePrefix("10.9.0.0/28")}, Subnets: []netip.Prefix{netip.MustParsePrefix("10.7.0.0/24")}}), ErrInvalid, "network b: ip ranges [10.9.0.0/28]: each must lie in one of the subnets [10.7.0.0/24]"},
-		{Command{RemoveNetwork: &RemoveNetwork{"nosuch"}}, ErrNotFound, "no such network: nosuch: 'shoal net ls' lists all of them"},
-		{Command{RemoveNetwork: &RemoveNetwork{"default"}}, ErrInvalid, "network default is the cluster's default network and can't be removed"},
-		{Command{RemoveNetwork: &RemoveNetwork{"app"}}, ErrInUse, "network app is used by service web: remove these first"},
-		{Command{RemoveNetwork: &RemoveNetwork{"net"}}, ErrInvalid, "network net is ambiguous: it may be net000000001, net000000004: give more of the ID"},
+		{Command{RemoveNetwork: &RemoveNetwork{Ref: "nosuch"}}, ErrNotFound, "no such network: nosuch: 'shoal net ls' lists all of them"},
+		{Command{RemoveNetwork: &RemoveNetwork{Ref: "default"}}, ErrInvalid, "network default is the cluster's default network and can't be removed"},
+		{Command{RemoveNetwork: &RemoveNetwork{Ref: "app"}}, ErrInUse, "network app is used by service web: remove these first"},
+		{Command{RemoveNetwork: &RemoveNetwork{Ref: "net"}}, ErrInvalid, "network net is ambiguous: it may be net000000001, net000000004: give more of the ID"},
 		{svc(svcSpec("web", 1)), ErrExists, "service web exists already"},
 		{svc(svcSpec("db", 1, "nosuch")), ErrNotFound, "service db: no such network: nosuch: 'shoal net ls' lists all of them"},
 		{svc(svcSpec("db", 1, "app", app.ID)), ErrInvalid, "service db: network app is given twice"},
@@ -181,7 +181,7 @@ func TestNetworks(t *testing.T) {
 		return *r.Network
 	}
 	a := mk(2, spec.Network{Name: "a"})
-	if r := s.Apply(3, Command{RemoveNetwork: &RemoveNetwork{"a"}}); r.Err != nil {
+	if r := s.Apply(3, Command{RemoveNetwork: &RemoveNetwork{Ref: "a"}}); r.Err != nil {
 		t.Fatal(r.Err)
 	}
 	b := mk(4, spec.Network{Name: "b"})
@@ -257,7 +257,7 @@ func TestVIPs(t *testing.T) {
 	if err := same(); !errors.Is(err, ErrInUse) || err.Error() != "service web is being removed: 2 of its tasks have not ended yet: try again in a moment" {
 		t.Fatal(err)
 	}
-	if r := c.apply(Command{RemoveNetwork: &RemoveNetwork{"app"}}); !errors.Is(r.Err, ErrInUse) || !strings.Contains(r.Err.Error(), "(ending)") {
+	if r := c.apply(Command{RemoveNetwork: &RemoveNetwork{Ref: "app"}}); !errors.Is(r.Err, ErrInUse) || !strings.Contains(r.Err.Error(), "(ending)") {
 		t.Fatal(r.Err)
 	}
 	n2.frozen = true
@@ -283,7 +283,7 @@ func TestVIPs(t *testing.T) {
 	if len(c.s.services) != 0 || len(c.s.tasks) != 0 {
 		t.Fatal(c.dump())
 	}
-	c.must(Command{RemoveNetwork: &RemoveNetwork{"app"}})
+	c.must(Command{RemoveNetwork: &RemoveNetwork{Ref: "app"}})
 	c.checkReplay(len(c.log)/2, len(c.log)-4)
 }
 

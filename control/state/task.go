@@ -195,7 +195,7 @@ func (s *State) createTask(c *CreateTask) Result {
 	if err := s.checkOwner(c, n); err != nil {
 		return Result{Err: err}
 	}
-	if err := s.onNode(c.Name, n, nets); err != nil {
+	if err := cmp.Or(s.onNode(c.Name, n, nets), (lans{s}).checkTask(c.Name, n, c.Spec.Owner, nets)); err != nil {
 		return Result{Err: err}
 	}
 	if len(c.Docker) > spec.MaxDocker {
@@ -356,6 +356,7 @@ func (s *State) report(t *task, st spec.TaskStatus, now int64) {
 		s.taskEvent(t, map[bool]string{true: "pause", false: "unpause"}[st.Paused])
 	}
 	s.unwire(t)
+	noteUsed(s.networks, s.services[t.Service], t)
 	if st.State == spec.TaskRunning && t.started == 0 {
 		t.started = now
 	}

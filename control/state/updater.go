@@ -25,9 +25,9 @@ const lockTries = 3
 // policy is how the tasks of a service are replaced now.
 func policy(v *service) spec.UpdateConfig {
 	if v.Update.Back() {
-		return v.Spec.RollbackPolicy()
+		return v.InForce(v.Spec.RollbackPolicy())
 	}
-	return v.Spec.UpdatePolicy()
+	return v.InForce(v.Spec.UpdatePolicy())
 }
 
 // update brings every slot to the current template, as far as it may go now. It

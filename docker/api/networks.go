@@ -36,8 +36,15 @@ func (s *Server) nodeNetworks(ctx context.Context) (all []*shoalv1.Network, err 
 		all = slices.Collect(maps.Values(nets))
 	}
 	all = slices.DeleteFunc(all, func(n *shoalv1.Network) bool {
-		return n.GetNode() != "" && n.GetNode() != m.GetNode().GetId()
+		return n.GetNode() != "" && n.GetNode() != m.GetNode().GetId() ||
+			len(n.GetConfigs()) > 0 && n.GetConfigs()[m.GetNode().GetId()] == nil
 	})
+	for i, n := range all { // as in Docker, a config-only network is this engine's
+		if own := n.GetConfigs()[m.GetNode().GetId()]; own != nil {
+			all[i] = proto.CloneOf(n)
+			all[i].Configs = map[string]*shoalv1.NetworkConfig{m.GetNode().GetId(): own}
+		}
+	}
 	has := func(name string) int {
 		return slices.IndexFunc(all, func(n *shoalv1.Network) bool { return n.GetName() == name })
 	}
@@ -112,7 +119,7 @@ func kindOf(n *shoalv1.Network) string {
 // inspectNetwork returns a network without its containers. In Docker only networks of a swarm are attachable.
 func inspectNetwork(n *shoalv1.Network) (network.Inspect, error) {
 	d, err := docker.NetworkInspect(n, nil)
-	d.Attachable = d.Attachable && n.GetDriver() == spec.DriverOverlay
+	d.Attachable = d.Attachable && (n.GetDriver() == spec.DriverOverlay || spec.OnLAN(n.GetDriver()))
 	return d, err
 }
 
@@ -230,7 +237,12 @@ func (s *Server) networkCreate(w http.ResponseWriter, r *http.Request) error {
 	if req.GetName() == containers.Bridge {
 		return status(http.StatusForbidden, "operation is not permitted on predefined %s network", req.GetName())
 	}
-	if req.GetDriver() != spec.DriverBridge {
+	if req.GetConfigOnly() {
+		return createConfig(s, w, r, in, req)
+	}
+	if spec.OnLAN(req.GetDriver()) && in.Scope != "swarm" {
+		_, err = s.ownCluster(r.Context())
+	} else if req.GetDriver() != spec.DriverBridge {
 		err = s.needManager(r.Context())
 	} else {
 		var m *shoalv1.InfoResponse
@@ -273,6 +285,9 @@ func (s *Server) recordBridge(ctx context.Context, n *shoalv1.Network, action st
 func (s *Server) networkRemove(w http.ResponseWriter, r *http.Request) error {
 	n, err := s.shownNetwork(r.Context(), r.PathValue("ref"))
 	if err != nil {
+		if was, wrong := s.c.RemoveWorkerConfig(r.Context(), r.PathValue("ref")); was {
+			return noContent(w, wrong)
+		}
 		return err
 	}
 	if builtIn(n) {
@@ -289,7 +304,11 @@ func (s *Server) networkRemove(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) removeNetwork(ctx context.Context, n *shoalv1.Network) error {
-	_, err := s.c.Control.RemoveNetwork(ctx, connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: n.GetId()}))
+	req := &shoalv1.RemoveNetworkRequest{Ref: n.GetId()}
+	for node := range n.GetConfigs() { // it has only this node's
+		req.Node = node
+	}
+	_, err := s.c.Control.RemoveNetwork(ctx, connect.NewRequest(req))
 	if err == nil {
 		s.recordBridge(ctx, n, "destroy")
 	}
@@ -312,7 +331,7 @@ func (s *Server) networkPrune(w http.ResponseWriter, r *http.Request) error {
 	out := network.PruneReport{NetworksDeleted: []string{}}
 	var refused error // the user's own networks are removed all the same
 	for _, n := range nets {
-		if builtIn(n) || used[n.GetId()] || !wanted(n.GetLabels(), time.UnixMilli(n.GetCreatedMs())) {
+		if builtIn(n) || used[n.GetId()] || len(n.GetConfigs()) > 0 || !wanted(n.GetLabels(), time.UnixMilli(n.GetCreatedMs())) {
 			continue
 		}
 		if err := s.removeNetwork(r.Context(), n); err == nil { // one that is used by now stays

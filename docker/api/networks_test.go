@@ -39,9 +39,9 @@ func TestNetworkCreate(t *testing.T) {
 		{"", options{}, 400, "network name cannot be blank"},
 		{"x", options{Options: map[string]string{"mtu": "big"}}, 400, "want a number of bytes"},
 		{"x", options{Driver: "overlay", IPAM: &ipam}, 400, "overlaps"},
-		{"x", options{Driver: "macvlan"}, 501, "network driver macvlan is not supported"},
+		{"x", options{Driver: "weave"}, 501, "network driver weave is not supported"},
 		{"x", options{Driver: "overlay", Ingress: true}, 501, "ingress networks are not supported"},
-		{"x", options{ConfigFrom: "app1"}, 501, "config-only networks are not supported"},
+		{"x", options{ConfigFrom: "app1"}, 400, "--config-from is for the drivers macvlan and ipvlan"},
 		{"x", options{IPAM: &network.IPAM{Driver: "dhcp"}}, 501, "IPAM driver dhcp is not supported"},
 	} {
 		n.fails(c.code, c.text, errOf(n.NetworkCreate(ctx, c.name, c.with)))

@@ -118,7 +118,7 @@ func (s *Server) named(ctx context.Context, in *swarm.ServiceSpec) (warnings []s
 		if len(nets) == 1 {
 			found[ref] = nets[0]
 		}
-		return connect.CodeOf(err) != connect.CodeNotFound, found[ref].GetInternal() // other errors are met again below
+		return connect.CodeOf(err) != connect.CodeNotFound, found[ref].GetInternal() || spec.OnLAN(found[ref].GetDriver()) // other errors are met again below
 	})
 	for i, a := range in.TaskTemplate.Networks {
 		n := found[a.Target]

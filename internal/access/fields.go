@@ -90,7 +90,7 @@ var specFields = map[protoreflect.Name]map[Field]string{
 	"CreateNetworkRequest": {
 		{Checked, Viewable}: "name driver labels subnets id",
 		{Free, Viewable}:    "gateways ip_ranges mtu internal options policy unattachable reserved ipv6 ipam_options",
-		{Admin, Viewable}:   "node",
+		{Admin, Viewable}:   "node config_only config_from",
 	},
 }
 

@@ -103,6 +103,7 @@ var table = map[string]Call{
 	"Control/ProxyChallenges":   {Self, normal, nobody, byAgent, NodeRetries}, // if it runs the proxy
 	"Control/ListAttachable":    {Self, normal, nobody, byAgent, ClientRetries | NodeRetries | Attaches},
 	"Control/ListAttached":      {Self, normal, nobody, byAgent, ClientRetries | NodeRetries | Attaches},
+	"Control/ConfigureNetwork":  {Self, normal, nobody, byAgent, 0},
 	"Control/ChangeAttached":    {Self, normal, nobody, byAgent, Attaches},
 	"Control/OfferAddress":      {Self, normal, nobody, byAgent, NodeRetries | Attaches},
 	"Control/CheckPageToken":    {Managers, normal, nobody, byAgent, NodeRetries},

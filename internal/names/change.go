@@ -83,7 +83,7 @@ func (s *Sender) Next(v *spec.View, nodes []spec.Node) *Change {
 	if c.Whole {
 		*s = Sender{complete: true}
 	}
-	c.Networks = changed(&s.networks, mapped(v.Networks, func(n *spec.Network) network {
+	c.Networks = changed(&s.networks, mapped(v.WithLANs(), func(n *spec.Network) network {
 		return network{n.ID, n.Name, n.Gateways, n.Subnets}
 	}), func(a, b network) bool {
 		return a.ID == b.ID && a.Name == b.Name && slices.Equal(a.Gateways, b.Gateways) && slices.Equal(a.Subnets, b.Subnets)

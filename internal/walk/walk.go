@@ -91,6 +91,8 @@ func (Walker) Walk(ctx context.Context, req *shoalv1.TraceRequest, n trace.Node)
 			}
 		}
 		w.socket()
+	case req.GetLanTask() != "":
+		next, err = w.fromLAN(req.GetLanTask())
 	case req.Tunnel != nil:
 		next, err = w.arrive(req.Tunnel)
 	case req.Outside:
@@ -663,6 +665,13 @@ func (w *walk) send(r *route) (*hop, error) {
 	l, err := netlink.LinkByIndex(r.index)
 	if err != nil {
 		return nil, fmt.Errorf("device %s: %w", r.dev, err)
+	}
+	if onLAN(l) {
+		if !w.isDown(l) {
+			w.out.End = trace.Left
+			w.step(r.dev, "to the LAN", "")
+		}
+		return nil, nil
 	}
 	if to, ok := w.wireTo(); ok && l.Attrs().Flags&net.FlagUp != 0 {
 		if veth, ok := l.(*netlink.Veth); ok {

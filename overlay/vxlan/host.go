@@ -33,7 +33,7 @@ const setRouted = "was-no-router"
 // the ways out, and what may pass between those and the rest. routed is nil
 // where forwarding was on before us.
 func hostRules(name string, routed *[]string) nft.Ruleset {
-	way := overlay.HostPrefix + "*"
+	way, gate := overlay.HostPrefix+"*", reserved.DevLAN+"*"
 	var nat []nft.Rule
 	for _, m := range []nft.Rule{masqPorts, nft.Masq} {
 		for _, p := range spec.EgressPrefixes {
@@ -46,6 +46,10 @@ func hostRules(name string, routed *[]string) nft.Ruleset {
 		r(nft.IIF(way), nft.Accept),
 		r(nft.OIF(way), ctEstablished, nft.Accept),
 		r(nft.OIF(way), nft.Because(whyNoReply, nft.Drop)),
+		// A task on a LAN reaches its node, and no other network behind it.
+		r(nft.IIF(gate), ctDNAT, nft.Accept),
+		r(nft.IIF(gate), ctEstablished, nft.Accept),
+		r(nft.IIF(gate), nft.Because(whyNoRouter, nft.Drop)),
 	}
 	rs := nft.Ruleset{Family: nftables.TableFamilyINet, Name: name}
 	if routed != nil {
@@ -144,7 +148,7 @@ func foreignLinks() ([]string, error) {
 	var out []string
 	for _, l := range links {
 		if n := l.Attrs().Name; l.Attrs().Flags&net.FlagLoopback == 0 && !strings.HasPrefix(n, overlay.HostPrefix) && !strings.HasPrefix(n, overlay.WireGuardPrefix) &&
-			n != reserved.DevRelay {
+			n != reserved.DevRelay && !onLAN(l) {
 			out = append(out, n)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/nft"
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/overlay"
 )
 
@@ -143,7 +144,7 @@ func (d *Dataplane) reportStrays(have *overlay.State, w *wants, p *place) {
 		}
 		for name, l := range p.links {
 			a := l.Attrs()
-			if a.Flags&net.FlagLoopback != 0 || oursLink(l) || w.names(name) || slices.Contains(fallback, name) && a.Flags&net.FlagUp == 0 {
+			if a.Flags&net.FlagLoopback != 0 || oursLink(l) || onLAN(l) || w.names(name) || slices.Contains(fallback, name) && a.Flags&net.FlagUp == 0 {
 				continue
 			}
 			have.Add(overlay.Remark{Netns: w.ns, What: fmt.Sprintf("device %s is not Shoal's: remove it with 'ip -n %s link del %s', or take it back with 'ip -n %s link set %s netns 1'", name, w.ns, name, w.ns, name)})
@@ -155,6 +156,11 @@ func (d *Dataplane) reportStrays(have *overlay.State, w *wants, p *place) {
 	for o := range p.odd {
 		have.Add(o)
 	}
+}
+
+// onLAN reports whether a device, which may be nil, is package lan's.
+func onLAN(l netlink.Link) bool {
+	return l != nil && (strings.HasPrefix(l.Attrs().Alias, reserved.AliasLAN) || strings.HasPrefix(l.Attrs().Name, reserved.DevLAN))
 }
 
 // names tells whether a device of that name is wanted.
@@ -240,7 +246,7 @@ func (p *place) oddRoutes(w *wants) {
 			local[r.Dst.Addr()] = append(local[r.Dst.Addr()], r.Dev)
 		}
 		if isOurs(&r.RouteFields) || w.network != "" && isIngress(&r.RouteFields) || p.kernels(r, addrs) ||
-			w.task != "" && isWayBack(r.Protocol, r.Table) {
+			w.task != "" && (isWayBack(r.Protocol, r.Table) || onLAN(p.byIndex[r.Dev])) {
 			continue
 		}
 		typ := ""
@@ -255,7 +261,7 @@ func (p *place) oddRoutes(w *wants) {
 	defer func() { p.lacking = lacking }()
 	for _, x := range p.addrs {
 		a, l := addrOf(x.IP), p.byIndex[x.LinkIndex]
-		if l == nil || l.Attrs().Flags&net.FlagUp == 0 || a.Is6() && (a.IsLinkLocalUnicast() && x.Flags&unix.IFA_F_NODAD == 0 || x.Flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) != 0) {
+		if l == nil || onLAN(l) || l.Attrs().Flags&net.FlagUp == 0 || a.Is6() && (a.IsLinkLocalUnicast() && x.Flags&unix.IFA_F_NODAD == 0 || x.Flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) != 0) {
 			continue
 		}
 		// Of 127.0.0.1 what the kernel has for the whole of it, which needs that for
@@ -422,7 +428,7 @@ func (p *place) oddAddrs(w *wants) {
 			continue // reported as such, or package vip's
 		case w.network != "" && a.Dev == "lo" && ip.Is6() && slices.ContainsFunc(w.subnets, func(s netip.Prefix) bool { return s.Contains(ip) }):
 			continue
-		case wanted[a.Key()]:
+		case wanted[a.Key()], w.task != "" && onLAN(p.byIndex[x.LinkIndex]):
 			continue
 		case a.Dev != "lo" && p.byIndex[x.LinkIndex] != nil && oursLink(p.byIndex[x.LinkIndex]) && !w.names(a.Dev):
 			continue // of a device that goes with it

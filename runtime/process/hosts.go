@@ -14,10 +14,17 @@ import (
 	"github.com/shoalnet/shoal/runtime"
 )
 
+// earlyHosts replaces the record's hosts file of a host task that was changed before its start.
+const earlyHosts = "hosts.early"
+
 // SetHosts implements runtime.Runtime.
 func (r *Runtime) SetHosts(ctx context.Context, id, name string, addrs []netip.Addr) error {
-	if _, err := r.Status(ctx, id); err != nil {
+	st, err := r.Status(ctx, id)
+	if err != nil {
 		return err
+	}
+	if t, err := r.readRecord(id); err == nil && t.Executor == "" && st.State == runtime.Created {
+		return writeEtc(filepath.Join(r.taskDir(id), earlyHosts), []byte(withHost(string(t.Hosts), name, addrs)))
 	}
 	file := filepath.Join(r.taskDir(id), "hosts")
 	// The task has this very file mounted: it is changed, not replaced.

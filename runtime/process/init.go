@@ -135,6 +135,10 @@ func setUp(dir string, t record) error {
 		return err
 	}
 	content := etcFiles(t.Task)
+	if b, err := os.ReadFile(filepath.Join(dir, earlyHosts)); err == nil {
+		content["hosts"] = b
+		_ = os.Remove(filepath.Join(dir, earlyHosts))
+	}
 	if t.Network() != "" {
 		// Where that can't be had (no overlayfs in the kernel, or /etc is on two of
 		// them already) the agent looks after what is mounted below: keepMounts.

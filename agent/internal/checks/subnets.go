@@ -27,6 +27,9 @@ func Subnets(routes func() []netip.Prefix) doctor.Check {
 func subnetFindings(nets []spec.Network, routes []netip.Prefix, nodes []netip.Addr) []doctor.Finding {
 	var out []doctor.Finding
 	for _, n := range nets {
+		if n.OnLAN() {
+			continue
+		}
 		for _, s := range n.Subnets {
 			i := slices.IndexFunc(routes, func(r netip.Prefix) bool { return s.Overlaps(r) && slices.ContainsFunc(nodes, r.Contains) })
 			if i >= 0 {

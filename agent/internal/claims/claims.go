@@ -239,7 +239,7 @@ func (c *claims) end(v *spec.View) {
 	defer c.mu.Unlock()
 	c.made = c.look
 	clear(c.networks)
-	for _, n := range v.Networks {
+	for _, n := range v.WithLANs() {
 		c.networks[n.ID] = true
 	}
 }

@@ -83,6 +83,26 @@ func hosts(t spec.Task, node netip.Addr) []byte {
 	return []byte(b.String())
 }
 
+// readdress updates the hosts file of a task that is about to start. On a LAN the managers replace an address that
+// another machine has.
+func (r *runner) readdress(ctx context.Context, created spec.Task) {
+	addrs := func(as []spec.Attachment) (out []netip.Addr) {
+		for _, a := range withoutIPv6(created.Spec, as) {
+			out = append(out, a.Addrs...)
+		}
+		return out
+	}
+	r.mu.Lock()
+	now := addrs(r.task.Attachments)
+	r.mu.Unlock()
+	if !slices.Equal(now, addrs(created.Attachments)) {
+		r.checkpoint()
+		if err := r.rt.SetHosts(ctx, r.id, hostname(created), now); err != nil {
+			r.log.Error("can't update a task's /etc/hosts", "task", created.Name, "error", err)
+		}
+	}
+}
+
 // renameNode updates the names of the node in a task's hosts file, which an earlier agent may have written.
 func (r *runner) renameNode(ctx context.Context, t spec.Task) {
 	node := r.cfg.HostAddr

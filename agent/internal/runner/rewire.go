@@ -18,6 +18,12 @@ type hostsLine struct {
 	addrs []netip.Addr
 }
 
+func (r *runner) checkpoint() {
+	if r.cfg.Checkpoint != nil {
+		r.cfg.Checkpoint()
+	}
+}
+
 // detachRetry is the wait between tries to take a task off a network.
 const detachRetry = time.Second
 
@@ -132,6 +138,7 @@ func (r *runner) rewire(ctx context.Context) bool {
 		r.node.Publish()
 		err := r.whileWanted(ctx, wireSlowly, func(ctx context.Context) error { return r.node.Wired(ctx, t) })
 		if err == nil && joins {
+			r.checkpoint()
 			r.set(func() { r.resolveAs(t) })
 			r.noteWired(target, false)
 			// Whoever connected it expects it to be found.

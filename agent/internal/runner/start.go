@@ -39,6 +39,7 @@ func (r *runner) startProgram(ctx context.Context, t spec.Task) error {
 	if err != nil && r.unwanted() == "" {
 		return err
 	}
+	r.readdress(ctx, t)
 	r.noteWired(joined(t.Attachments), false)
 	if err := r.whileWanted(ctx, routeTimeout, r.told); err != nil {
 		r.log.Debug("starting a task before every node confirmed its route", "task", t.Name, "missing", err)

@@ -86,6 +86,9 @@ type Config struct {
 	Probed func(context.Context) error
 	// AwaitRequests waits until no proxy has open requests to a task that drains. It may be nil.
 	AwaitRequests func(ctx context.Context, task string)
+	// Checkpoint saves the assignment now. The next agent would otherwise undo a task's last change of networks, until
+	// it hears the managers. It may be nil.
+	Checkpoint func()
 	// Count reads a task's counters before its namespace is removed. It may be nil.
 	Count    func(spec.Task, time.Time)
 	Poll     time.Duration // between checks that programs still listen; 0: a second

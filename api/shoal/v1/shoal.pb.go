@@ -79,30 +79,33 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271, 0}
 }
 
 type Network struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Driver        string                 `protobuf:"bytes,3,opt,name=driver,proto3" json:"driver,omitempty"`
-	Labels        map[string]string      `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Subnets       []string               `protobuf:"bytes,5,rep,name=subnets,proto3" json:"subnets,omitempty"`
-	Gateways      []string               `protobuf:"bytes,6,rep,name=gateways,proto3" json:"gateways,omitempty"`
-	IpRanges      []string               `protobuf:"bytes,7,rep,name=ip_ranges,json=ipRanges,proto3" json:"ip_ranges,omitempty"`
-	Vni           uint32                 `protobuf:"varint,8,opt,name=vni,proto3" json:"vni,omitempty"`
-	Mtu           int32                  `protobuf:"varint,9,opt,name=mtu,proto3" json:"mtu,omitempty"`
-	Internal      bool                   `protobuf:"varint,10,opt,name=internal,proto3" json:"internal,omitempty"`
-	Options       map[string]string      `protobuf:"bytes,11,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Version       uint64                 `protobuf:"varint,12,opt,name=version,proto3" json:"version,omitempty"`
-	CreatedMs     int64                  `protobuf:"varint,13,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	Node          string                 `protobuf:"bytes,14,opt,name=node,proto3" json:"node,omitempty"`                                                                                                            // ID, of driver bridge
-	Policy        string                 `protobuf:"bytes,15,opt,name=policy,proto3" json:"policy,omitempty"`                                                                                                        // deny: only connections that a rule allows; empty: allow
-	Encrypted     bool                   `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"`                                                                                                 // its packets leave a node only through WireGuard
-	Unattachable  bool                   `protobuf:"varint,21,opt,name=unattachable,proto3" json:"unattachable,omitempty"`                                                                                           // workers can't attach containers to it
-	Reserved      map[string]string      `protobuf:"bytes,22,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                          // addresses that no task gets, by a name of the user's
-	IpamOptions   map[string]string      `protobuf:"bytes,23,rep,name=ipam_options,json=ipamOptions,proto3" json:"ipam_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // only kept, for Docker's clients
+	state         protoimpl.MessageState    `protogen:"open.v1"`
+	Id            string                    `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name          string                    `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Driver        string                    `protobuf:"bytes,3,opt,name=driver,proto3" json:"driver,omitempty"`
+	Labels        map[string]string         `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Subnets       []string                  `protobuf:"bytes,5,rep,name=subnets,proto3" json:"subnets,omitempty"`
+	Gateways      []string                  `protobuf:"bytes,6,rep,name=gateways,proto3" json:"gateways,omitempty"`
+	IpRanges      []string                  `protobuf:"bytes,7,rep,name=ip_ranges,json=ipRanges,proto3" json:"ip_ranges,omitempty"`
+	Vni           uint32                    `protobuf:"varint,8,opt,name=vni,proto3" json:"vni,omitempty"`
+	Mtu           int32                     `protobuf:"varint,9,opt,name=mtu,proto3" json:"mtu,omitempty"`
+	Internal      bool                      `protobuf:"varint,10,opt,name=internal,proto3" json:"internal,omitempty"`
+	Options       map[string]string         `protobuf:"bytes,11,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Version       uint64                    `protobuf:"varint,12,opt,name=version,proto3" json:"version,omitempty"`
+	CreatedMs     int64                     `protobuf:"varint,13,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	Node          string                    `protobuf:"bytes,14,opt,name=node,proto3" json:"node,omitempty"`                                                                                                            // ID, of driver bridge
+	Policy        string                    `protobuf:"bytes,15,opt,name=policy,proto3" json:"policy,omitempty"`                                                                                                        // deny: only connections that a rule allows; empty: allow
+	Encrypted     bool                      `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"`                                                                                                 // its packets leave a node only through WireGuard
+	Unattachable  bool                      `protobuf:"varint,21,opt,name=unattachable,proto3" json:"unattachable,omitempty"`                                                                                           // workers can't attach containers to it
+	Reserved      map[string]string         `protobuf:"bytes,22,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                          // addresses that no task gets, by a name of the user's
+	IpamOptions   map[string]string         `protobuf:"bytes,23,rep,name=ipam_options,json=ipamOptions,proto3" json:"ipam_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // only kept, for Docker's clients
+	Configs       map[string]*NetworkConfig `protobuf:"bytes,24,rep,name=configs,proto3" json:"configs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                            // of a config-only network, by node ID
+	ConfigFrom    string                    `protobuf:"bytes,25,opt,name=config_from,json=configFrom,proto3" json:"config_from,omitempty"`                                                                              // name of the config-only network that it is made from
+	Parents       map[string]string         `protobuf:"bytes,26,rep,name=parents,proto3" json:"parents,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                            // with config_from: the option parent of each node that has a config, by node ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -270,6 +273,262 @@ func (x *Network) GetIpamOptions() map[string]string {
 	return nil
 }
 
+func (x *Network) GetConfigs() map[string]*NetworkConfig {
+	if x != nil {
+		return x.Configs
+	}
+	return nil
+}
+
+func (x *Network) GetConfigFrom() string {
+	if x != nil {
+		return x.ConfigFrom
+	}
+	return ""
+}
+
+func (x *Network) GetParents() map[string]string {
+	if x != nil {
+		return x.Parents
+	}
+	return nil
+}
+
+// NetworkConfig is what a config-only network has for one node.
+type NetworkConfig struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Subnets       []string               `protobuf:"bytes,1,rep,name=subnets,proto3" json:"subnets,omitempty"`
+	Gateways      []string               `protobuf:"bytes,2,rep,name=gateways,proto3" json:"gateways,omitempty"`
+	IpRanges      []string               `protobuf:"bytes,3,rep,name=ip_ranges,json=ipRanges,proto3" json:"ip_ranges,omitempty"`
+	Reserved      map[string]string      `protobuf:"bytes,4,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Options       map[string]string      `protobuf:"bytes,5,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworkConfig) Reset() {
+	*x = NetworkConfig{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworkConfig) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworkConfig) ProtoMessage() {}
+
+func (x *NetworkConfig) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworkConfig.ProtoReflect.Descriptor instead.
+func (*NetworkConfig) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *NetworkConfig) GetSubnets() []string {
+	if x != nil {
+		return x.Subnets
+	}
+	return nil
+}
+
+func (x *NetworkConfig) GetGateways() []string {
+	if x != nil {
+		return x.Gateways
+	}
+	return nil
+}
+
+func (x *NetworkConfig) GetIpRanges() []string {
+	if x != nil {
+		return x.IpRanges
+	}
+	return nil
+}
+
+func (x *NetworkConfig) GetReserved() map[string]string {
+	if x != nil {
+		return x.Reserved
+	}
+	return nil
+}
+
+func (x *NetworkConfig) GetOptions() map[string]string {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+// ConfigureNetworkRequest creates a config-only network for the calling node, or else removes one.
+type ConfigureNetworkRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID
+	Create        *CreateNetworkRequest  `protobuf:"bytes,2,opt,name=create,proto3" json:"create,omitempty"`
+	Remove        string                 `protobuf:"bytes,3,opt,name=remove,proto3" json:"remove,omitempty"` // name or ID
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfigureNetworkRequest) Reset() {
+	*x = ConfigureNetworkRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfigureNetworkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfigureNetworkRequest) ProtoMessage() {}
+
+func (x *ConfigureNetworkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfigureNetworkRequest.ProtoReflect.Descriptor instead.
+func (*ConfigureNetworkRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ConfigureNetworkRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ConfigureNetworkRequest) GetCreate() *CreateNetworkRequest {
+	if x != nil {
+		return x.Create
+	}
+	return nil
+}
+
+func (x *ConfigureNetworkRequest) GetRemove() string {
+	if x != nil {
+		return x.Remove
+	}
+	return ""
+}
+
+type ConfigureNetworkResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfigureNetworkResponse) Reset() {
+	*x = ConfigureNetworkResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfigureNetworkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfigureNetworkResponse) ProtoMessage() {}
+
+func (x *ConfigureNetworkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfigureNetworkResponse.ProtoReflect.Descriptor instead.
+func (*ConfigureNetworkResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ConfigureNetworkResponse) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// LANReport is what a node has found out about its LANs.
+type LANReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Devices       []*LANReport_Device    `protobuf:"bytes,1,rep,name=devices,proto3" json:"devices,omitempty"`
+	Taken         []*LANReport_Taken     `protobuf:"bytes,2,rep,name=taken,proto3" json:"taken,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LANReport) Reset() {
+	*x = LANReport{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LANReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LANReport) ProtoMessage() {}
+
+func (x *LANReport) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LANReport.ProtoReflect.Descriptor instead.
+func (*LANReport) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *LANReport) GetDevices() []*LANReport_Device {
+	if x != nil {
+		return x.Devices
+	}
+	return nil
+}
+
+func (x *LANReport) GetTaken() []*LANReport_Taken {
+	if x != nil {
+		return x.Taken
+	}
+	return nil
+}
+
 // EncryptionKey is public, of a node's WireGuard device.
 type EncryptionKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -282,7 +541,7 @@ type EncryptionKey struct {
 
 func (x *EncryptionKey) Reset() {
 	*x = EncryptionKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[1]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -294,7 +553,7 @@ func (x *EncryptionKey) String() string {
 func (*EncryptionKey) ProtoMessage() {}
 
 func (x *EncryptionKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[1]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -307,7 +566,7 @@ func (x *EncryptionKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptionKey.ProtoReflect.Descriptor instead.
 func (*EncryptionKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *EncryptionKey) GetGeneration() uint64 {
@@ -340,7 +599,7 @@ type RotateEncryptionRequest struct {
 
 func (x *RotateEncryptionRequest) Reset() {
 	*x = RotateEncryptionRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[2]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -352,7 +611,7 @@ func (x *RotateEncryptionRequest) String() string {
 func (*RotateEncryptionRequest) ProtoMessage() {}
 
 func (x *RotateEncryptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[2]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -365,7 +624,7 @@ func (x *RotateEncryptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateEncryptionRequest.ProtoReflect.Descriptor instead.
 func (*RotateEncryptionRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RotateEncryptionRequest) GetLook() bool {
@@ -385,7 +644,7 @@ type RotateEncryptionResponse struct {
 
 func (x *RotateEncryptionResponse) Reset() {
 	*x = RotateEncryptionResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[3]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -397,7 +656,7 @@ func (x *RotateEncryptionResponse) String() string {
 func (*RotateEncryptionResponse) ProtoMessage() {}
 
 func (x *RotateEncryptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[3]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -410,7 +669,7 @@ func (x *RotateEncryptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateEncryptionResponse.ProtoReflect.Descriptor instead.
 func (*RotateEncryptionResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{3}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RotateEncryptionResponse) GetEncryption() *Encryption {
@@ -440,7 +699,7 @@ type Encryption struct {
 
 func (x *Encryption) Reset() {
 	*x = Encryption{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[4]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -452,7 +711,7 @@ func (x *Encryption) String() string {
 func (*Encryption) ProtoMessage() {}
 
 func (x *Encryption) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[4]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -465,7 +724,7 @@ func (x *Encryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Encryption.ProtoReflect.Descriptor instead.
 func (*Encryption) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{4}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Encryption) GetKeep() uint64 {
@@ -511,7 +770,7 @@ type NetworkAttachment struct {
 
 func (x *NetworkAttachment) Reset() {
 	*x = NetworkAttachment{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[5]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +782,7 @@ func (x *NetworkAttachment) String() string {
 func (*NetworkAttachment) ProtoMessage() {}
 
 func (x *NetworkAttachment) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[5]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +795,7 @@ func (x *NetworkAttachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAttachment.ProtoReflect.Descriptor instead.
 func (*NetworkAttachment) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{5}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *NetworkAttachment) GetNetwork() string {
@@ -600,7 +859,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[6]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -612,7 +871,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[6]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -625,7 +884,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{6}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Owner) GetKind() string {
@@ -686,7 +945,7 @@ type TaskSpec struct {
 
 func (x *TaskSpec) Reset() {
 	*x = TaskSpec{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[7]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -698,7 +957,7 @@ func (x *TaskSpec) String() string {
 func (*TaskSpec) ProtoMessage() {}
 
 func (x *TaskSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[7]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -711,7 +970,7 @@ func (x *TaskSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSpec.ProtoReflect.Descriptor instead.
 func (*TaskSpec) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{7}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TaskSpec) GetCommand() []string {
@@ -935,7 +1194,7 @@ type LogConfig struct {
 
 func (x *LogConfig) Reset() {
 	*x = LogConfig{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[8]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -947,7 +1206,7 @@ func (x *LogConfig) String() string {
 func (*LogConfig) ProtoMessage() {}
 
 func (x *LogConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[8]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -960,7 +1219,7 @@ func (x *LogConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogConfig.ProtoReflect.Descriptor instead.
 func (*LogConfig) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{8}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LogConfig) GetDriver() string {
@@ -1041,7 +1300,7 @@ type BlobRef struct {
 
 func (x *BlobRef) Reset() {
 	*x = BlobRef{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[9]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1312,7 @@ func (x *BlobRef) String() string {
 func (*BlobRef) ProtoMessage() {}
 
 func (x *BlobRef) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[9]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1325,7 @@ func (x *BlobRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRef.ProtoReflect.Descriptor instead.
 func (*BlobRef) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{9}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BlobRef) GetId() string {
@@ -1129,7 +1388,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[10]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1141,7 +1400,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[10]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1154,7 +1413,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{10}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Blob) GetId() string {
@@ -1239,7 +1498,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[11]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1251,7 +1510,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[11]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1264,7 +1523,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{11}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Resources) GetNanoCpus() int64 {
@@ -1364,7 +1623,7 @@ type Container struct {
 
 func (x *Container) Reset() {
 	*x = Container{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[12]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1635,7 @@ func (x *Container) String() string {
 func (*Container) ProtoMessage() {}
 
 func (x *Container) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[12]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1648,7 @@ func (x *Container) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Container.ProtoReflect.Descriptor instead.
 func (*Container) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{12}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Container) GetImage() string {
@@ -1541,7 +1800,7 @@ type Mount struct {
 
 func (x *Mount) Reset() {
 	*x = Mount{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[13]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1553,7 +1812,7 @@ func (x *Mount) String() string {
 func (*Mount) ProtoMessage() {}
 
 func (x *Mount) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[13]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1566,7 +1825,7 @@ func (x *Mount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mount.ProtoReflect.Descriptor instead.
 func (*Mount) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{13}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Mount) GetType() string {
@@ -1690,7 +1949,7 @@ type HealthCheck struct {
 
 func (x *HealthCheck) Reset() {
 	*x = HealthCheck{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[14]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1702,7 +1961,7 @@ func (x *HealthCheck) String() string {
 func (*HealthCheck) ProtoMessage() {}
 
 func (x *HealthCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[14]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1715,7 +1974,7 @@ func (x *HealthCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthCheck.ProtoReflect.Descriptor instead.
 func (*HealthCheck) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{14}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HealthCheck) GetCommand() string {
@@ -1789,7 +2048,7 @@ type Port struct {
 
 func (x *Port) Reset() {
 	*x = Port{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[15]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1801,7 +2060,7 @@ func (x *Port) String() string {
 func (*Port) ProtoMessage() {}
 
 func (x *Port) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[15]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1814,7 +2073,7 @@ func (x *Port) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Port.ProtoReflect.Descriptor instead.
 func (*Port) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{15}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Port) GetPublished() uint32 {
@@ -1904,7 +2163,7 @@ type ServiceSpec struct {
 
 func (x *ServiceSpec) Reset() {
 	*x = ServiceSpec{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[16]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1916,7 +2175,7 @@ func (x *ServiceSpec) String() string {
 func (*ServiceSpec) ProtoMessage() {}
 
 func (x *ServiceSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[16]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1929,7 +2188,7 @@ func (x *ServiceSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceSpec.ProtoReflect.Descriptor instead.
 func (*ServiceSpec) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{16}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ServiceSpec) GetName() string {
@@ -2148,13 +2407,14 @@ type SlotAddrs struct {
 	Slot          int32                  `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`      // 0: the spec chooses them for the only replica
 	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"` // ID
 	Addrs         []string               `protobuf:"bytes,3,rep,name=addrs,proto3" json:"addrs,omitempty"`
+	Used          bool                   `protobuf:"varint,4,opt,name=used,proto3" json:"used,omitempty"` // on a LAN: a task has had them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SlotAddrs) Reset() {
 	*x = SlotAddrs{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[17]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2166,7 +2426,7 @@ func (x *SlotAddrs) String() string {
 func (*SlotAddrs) ProtoMessage() {}
 
 func (x *SlotAddrs) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[17]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2179,7 +2439,7 @@ func (x *SlotAddrs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotAddrs.ProtoReflect.Descriptor instead.
 func (*SlotAddrs) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{17}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SlotAddrs) GetSlot() int32 {
@@ -2203,6 +2463,13 @@ func (x *SlotAddrs) GetAddrs() []string {
 	return nil
 }
 
+func (x *SlotAddrs) GetUsed() bool {
+	if x != nil {
+		return x.Used
+	}
+	return false
+}
+
 // Route sends the HTTP requests for a host and a path to a port of a service (spec.Route).
 type Route struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2220,7 +2487,7 @@ type Route struct {
 
 func (x *Route) Reset() {
 	*x = Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[18]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2499,7 @@ func (x *Route) String() string {
 func (*Route) ProtoMessage() {}
 
 func (x *Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[18]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2512,7 @@ func (x *Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Route.ProtoReflect.Descriptor instead.
 func (*Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{18}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Route) GetHost() string {
@@ -2317,7 +2584,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[19]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2329,7 +2596,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[19]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2342,7 +2609,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{19}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Proxy) GetConstraints() []string {
@@ -2391,7 +2658,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[20]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2403,7 +2670,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[20]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2416,7 +2683,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{20}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Issuer) GetDirectory() string {
@@ -2495,7 +2762,7 @@ type RouteInfo struct {
 
 func (x *RouteInfo) Reset() {
 	*x = RouteInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2507,7 +2774,7 @@ func (x *RouteInfo) String() string {
 func (*RouteInfo) ProtoMessage() {}
 
 func (x *RouteInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2520,7 +2787,7 @@ func (x *RouteInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteInfo.ProtoReflect.Descriptor instead.
 func (*RouteInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{21}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RouteInfo) GetRoute() *Route {
@@ -2572,7 +2839,7 @@ type CertificateInfo struct {
 
 func (x *CertificateInfo) Reset() {
 	*x = CertificateInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2851,7 @@ func (x *CertificateInfo) String() string {
 func (*CertificateInfo) ProtoMessage() {}
 
 func (x *CertificateInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2864,7 @@ func (x *CertificateInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateInfo.ProtoReflect.Descriptor instead.
 func (*CertificateInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{22}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CertificateInfo) GetState() string {
@@ -2695,7 +2962,7 @@ type ListRoutesRequest struct {
 
 func (x *ListRoutesRequest) Reset() {
 	*x = ListRoutesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2974,7 @@ func (x *ListRoutesRequest) String() string {
 func (*ListRoutesRequest) ProtoMessage() {}
 
 func (x *ListRoutesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2987,7 @@ func (x *ListRoutesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRoutesRequest.ProtoReflect.Descriptor instead.
 func (*ListRoutesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{23}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListRoutesRequest) GetHost() string {
@@ -2755,7 +3022,7 @@ type ListRoutesResponse struct {
 
 func (x *ListRoutesResponse) Reset() {
 	*x = ListRoutesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2767,7 +3034,7 @@ func (x *ListRoutesResponse) String() string {
 func (*ListRoutesResponse) ProtoMessage() {}
 
 func (x *ListRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2780,7 +3047,7 @@ func (x *ListRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRoutesResponse.ProtoReflect.Descriptor instead.
 func (*ListRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{24}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListRoutesResponse) GetRoutes() []*RouteInfo {
@@ -2813,7 +3080,7 @@ type RenewRouteRequest struct {
 
 func (x *RenewRouteRequest) Reset() {
 	*x = RenewRouteRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2825,7 +3092,7 @@ func (x *RenewRouteRequest) String() string {
 func (*RenewRouteRequest) ProtoMessage() {}
 
 func (x *RenewRouteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2838,7 +3105,7 @@ func (x *RenewRouteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRouteRequest.ProtoReflect.Descriptor instead.
 func (*RenewRouteRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{25}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RenewRouteRequest) GetHost() string {
@@ -2856,7 +3123,7 @@ type RenewRouteResponse struct {
 
 func (x *RenewRouteResponse) Reset() {
 	*x = RenewRouteResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2868,7 +3135,7 @@ func (x *RenewRouteResponse) String() string {
 func (*RenewRouteResponse) ProtoMessage() {}
 
 func (x *RenewRouteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2881,7 +3148,7 @@ func (x *RenewRouteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRouteResponse.ProtoReflect.Descriptor instead.
 func (*RenewRouteResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{26}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{30}
 }
 
 type ShowProxyRequest struct {
@@ -2892,7 +3159,7 @@ type ShowProxyRequest struct {
 
 func (x *ShowProxyRequest) Reset() {
 	*x = ShowProxyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2904,7 +3171,7 @@ func (x *ShowProxyRequest) String() string {
 func (*ShowProxyRequest) ProtoMessage() {}
 
 func (x *ShowProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2917,7 +3184,7 @@ func (x *ShowProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowProxyRequest.ProtoReflect.Descriptor instead.
 func (*ShowProxyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{27}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{31}
 }
 
 type ShowProxyResponse struct {
@@ -2933,7 +3200,7 @@ type ShowProxyResponse struct {
 
 func (x *ShowProxyResponse) Reset() {
 	*x = ShowProxyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2945,7 +3212,7 @@ func (x *ShowProxyResponse) String() string {
 func (*ShowProxyResponse) ProtoMessage() {}
 
 func (x *ShowProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2958,7 +3225,7 @@ func (x *ShowProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowProxyResponse.ProtoReflect.Descriptor instead.
 func (*ShowProxyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{28}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ShowProxyResponse) GetProxy() *Proxy {
@@ -3007,7 +3274,7 @@ type UpdateProxyRequest struct {
 
 func (x *UpdateProxyRequest) Reset() {
 	*x = UpdateProxyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3019,7 +3286,7 @@ func (x *UpdateProxyRequest) String() string {
 func (*UpdateProxyRequest) ProtoMessage() {}
 
 func (x *UpdateProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3032,7 +3299,7 @@ func (x *UpdateProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateProxyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateProxyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{29}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UpdateProxyRequest) GetProxy() *Proxy {
@@ -3064,7 +3331,7 @@ type UpdateProxyResponse struct {
 
 func (x *UpdateProxyResponse) Reset() {
 	*x = UpdateProxyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3076,7 +3343,7 @@ func (x *UpdateProxyResponse) String() string {
 func (*UpdateProxyResponse) ProtoMessage() {}
 
 func (x *UpdateProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3089,7 +3356,7 @@ func (x *UpdateProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateProxyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateProxyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{30}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{34}
 }
 
 type ShowRouteCARequest struct {
@@ -3100,7 +3367,7 @@ type ShowRouteCARequest struct {
 
 func (x *ShowRouteCARequest) Reset() {
 	*x = ShowRouteCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3379,7 @@ func (x *ShowRouteCARequest) String() string {
 func (*ShowRouteCARequest) ProtoMessage() {}
 
 func (x *ShowRouteCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3392,7 @@ func (x *ShowRouteCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowRouteCARequest.ProtoReflect.Descriptor instead.
 func (*ShowRouteCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{31}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{35}
 }
 
 type ShowRouteCAResponse struct {
@@ -3137,7 +3404,7 @@ type ShowRouteCAResponse struct {
 
 func (x *ShowRouteCAResponse) Reset() {
 	*x = ShowRouteCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3149,7 +3416,7 @@ func (x *ShowRouteCAResponse) String() string {
 func (*ShowRouteCAResponse) ProtoMessage() {}
 
 func (x *ShowRouteCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3162,7 +3429,7 @@ func (x *ShowRouteCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowRouteCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowRouteCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{32}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ShowRouteCAResponse) GetCertificate() string {
@@ -3184,7 +3451,7 @@ type ProxyCertificatesRequest struct {
 
 func (x *ProxyCertificatesRequest) Reset() {
 	*x = ProxyCertificatesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3196,7 +3463,7 @@ func (x *ProxyCertificatesRequest) String() string {
 func (*ProxyCertificatesRequest) ProtoMessage() {}
 
 func (x *ProxyCertificatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3209,7 +3476,7 @@ func (x *ProxyCertificatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyCertificatesRequest.ProtoReflect.Descriptor instead.
 func (*ProxyCertificatesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{33}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ProxyCertificatesRequest) GetNode() string {
@@ -3244,7 +3511,7 @@ type ProxyCertificatesResponse struct {
 
 func (x *ProxyCertificatesResponse) Reset() {
 	*x = ProxyCertificatesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3256,7 +3523,7 @@ func (x *ProxyCertificatesResponse) String() string {
 func (*ProxyCertificatesResponse) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3269,7 +3536,7 @@ func (x *ProxyCertificatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyCertificatesResponse.ProtoReflect.Descriptor instead.
 func (*ProxyCertificatesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{34}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ProxyCertificatesResponse) GetIndex() uint64 {
@@ -3302,7 +3569,7 @@ type ProxyChallengesRequest struct {
 
 func (x *ProxyChallengesRequest) Reset() {
 	*x = ProxyChallengesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3314,7 +3581,7 @@ func (x *ProxyChallengesRequest) String() string {
 func (*ProxyChallengesRequest) ProtoMessage() {}
 
 func (x *ProxyChallengesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3327,7 +3594,7 @@ func (x *ProxyChallengesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyChallengesRequest.ProtoReflect.Descriptor instead.
 func (*ProxyChallengesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{35}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ProxyChallengesRequest) GetNode() string {
@@ -3346,7 +3613,7 @@ type ProxyChallengesResponse struct {
 
 func (x *ProxyChallengesResponse) Reset() {
 	*x = ProxyChallengesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3358,7 +3625,7 @@ func (x *ProxyChallengesResponse) String() string {
 func (*ProxyChallengesResponse) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3371,7 +3638,7 @@ func (x *ProxyChallengesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyChallengesResponse.ProtoReflect.Descriptor instead.
 func (*ProxyChallengesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{36}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ProxyChallengesResponse) GetChallenges() []*ProxyChallengesResponse_Challenge {
@@ -3394,7 +3661,7 @@ type Balance struct {
 
 func (x *Balance) Reset() {
 	*x = Balance{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3406,7 +3673,7 @@ func (x *Balance) String() string {
 func (*Balance) ProtoMessage() {}
 
 func (x *Balance) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3419,7 +3686,7 @@ func (x *Balance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Balance.ProtoReflect.Descriptor instead.
 func (*Balance) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{37}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Balance) GetMode() string {
@@ -3466,7 +3733,7 @@ type UpdateConfig struct {
 
 func (x *UpdateConfig) Reset() {
 	*x = UpdateConfig{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3478,7 +3745,7 @@ func (x *UpdateConfig) String() string {
 func (*UpdateConfig) ProtoMessage() {}
 
 func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3491,7 +3758,7 @@ func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateConfig.ProtoReflect.Descriptor instead.
 func (*UpdateConfig) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{38}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UpdateConfig) GetParallelism() int32 {
@@ -3569,7 +3836,7 @@ type Canary struct {
 
 func (x *Canary) Reset() {
 	*x = Canary{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3581,7 +3848,7 @@ func (x *Canary) String() string {
 func (*Canary) ProtoMessage() {}
 
 func (x *Canary) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3594,7 +3861,7 @@ func (x *Canary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Canary.ProtoReflect.Descriptor instead.
 func (*Canary) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{39}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Canary) GetState() string {
@@ -3730,7 +3997,7 @@ type CanaryCounts struct {
 
 func (x *CanaryCounts) Reset() {
 	*x = CanaryCounts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3742,7 +4009,7 @@ func (x *CanaryCounts) String() string {
 func (*CanaryCounts) ProtoMessage() {}
 
 func (x *CanaryCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3755,7 +4022,7 @@ func (x *CanaryCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanaryCounts.ProtoReflect.Descriptor instead.
 func (*CanaryCounts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{40}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CanaryCounts) GetRequests() uint64 {
@@ -3813,7 +4080,7 @@ type CanaryRequest struct {
 
 func (x *CanaryRequest) Reset() {
 	*x = CanaryRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3825,7 +4092,7 @@ func (x *CanaryRequest) String() string {
 func (*CanaryRequest) ProtoMessage() {}
 
 func (x *CanaryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3838,7 +4105,7 @@ func (x *CanaryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanaryRequest.ProtoReflect.Descriptor instead.
 func (*CanaryRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{41}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CanaryRequest) GetPercent() int32 {
@@ -3883,7 +4150,7 @@ type UpdateStatus struct {
 
 func (x *UpdateStatus) Reset() {
 	*x = UpdateStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3895,7 +4162,7 @@ func (x *UpdateStatus) String() string {
 func (*UpdateStatus) ProtoMessage() {}
 
 func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3908,7 +4175,7 @@ func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateStatus.ProtoReflect.Descriptor instead.
 func (*UpdateStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{42}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UpdateStatus) GetState() string {
@@ -3963,7 +4230,7 @@ type VIPs struct {
 
 func (x *VIPs) Reset() {
 	*x = VIPs{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3975,7 +4242,7 @@ func (x *VIPs) String() string {
 func (*VIPs) ProtoMessage() {}
 
 func (x *VIPs) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3988,7 +4255,7 @@ func (x *VIPs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VIPs.ProtoReflect.Descriptor instead.
 func (*VIPs) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{43}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *VIPs) GetNetwork() string {
@@ -4037,7 +4304,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4316,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4329,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Service) GetId() string {
@@ -4245,7 +4512,7 @@ type NameScope struct {
 
 func (x *NameScope) Reset() {
 	*x = NameScope{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4257,7 +4524,7 @@ func (x *NameScope) String() string {
 func (*NameScope) ProtoMessage() {}
 
 func (x *NameScope) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4270,7 +4537,7 @@ func (x *NameScope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameScope.ProtoReflect.Descriptor instead.
 func (*NameScope) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *NameScope) GetStack() string {
@@ -4306,7 +4573,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4318,7 +4585,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4331,7 +4598,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{46}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Cause) GetCode() string {
@@ -4365,7 +4632,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4377,7 +4644,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4390,7 +4657,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{47}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Finding) GetKind() string {
@@ -4462,7 +4729,7 @@ type NodeFault struct {
 
 func (x *NodeFault) Reset() {
 	*x = NodeFault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4474,7 +4741,7 @@ func (x *NodeFault) String() string {
 func (*NodeFault) ProtoMessage() {}
 
 func (x *NodeFault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4487,7 +4754,7 @@ func (x *NodeFault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeFault.ProtoReflect.Descriptor instead.
 func (*NodeFault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{48}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *NodeFault) GetNode() string {
@@ -4530,7 +4797,7 @@ type Attachment struct {
 
 func (x *Attachment) Reset() {
 	*x = Attachment{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4542,7 +4809,7 @@ func (x *Attachment) String() string {
 func (*Attachment) ProtoMessage() {}
 
 func (x *Attachment) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4555,7 +4822,7 @@ func (x *Attachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachment.ProtoReflect.Descriptor instead.
 func (*Attachment) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Attachment) GetNetwork() string {
@@ -4655,7 +4922,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4667,7 +4934,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4680,7 +4947,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{50}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *TaskStatus) GetState() string {
@@ -4778,7 +5045,7 @@ type Stopping struct {
 
 func (x *Stopping) Reset() {
 	*x = Stopping{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4790,7 +5057,7 @@ func (x *Stopping) String() string {
 func (*Stopping) ProtoMessage() {}
 
 func (x *Stopping) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4803,7 +5070,7 @@ func (x *Stopping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stopping.ProtoReflect.Descriptor instead.
 func (*Stopping) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Stopping) GetSignal() string {
@@ -4852,7 +5119,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4864,7 +5131,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4877,7 +5144,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Task) GetId() string {
@@ -5061,7 +5328,7 @@ type CutOff struct {
 
 func (x *CutOff) Reset() {
 	*x = CutOff{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5073,7 +5340,7 @@ func (x *CutOff) String() string {
 func (*CutOff) ProtoMessage() {}
 
 func (x *CutOff) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5086,7 +5353,7 @@ func (x *CutOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOff.ProtoReflect.Descriptor instead.
 func (*CutOff) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CutOff) GetSinceMs() int64 {
@@ -5161,7 +5428,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5173,7 +5440,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5186,7 +5453,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -5455,7 +5722,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5467,7 +5734,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5480,7 +5747,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Cluster) GetId() string {
@@ -5533,7 +5800,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5545,7 +5812,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5558,7 +5825,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ClusterSettings) GetTaskHistory() int64 {
@@ -5611,7 +5878,7 @@ type ShowClusterRequest struct {
 
 func (x *ShowClusterRequest) Reset() {
 	*x = ShowClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5623,7 +5890,7 @@ func (x *ShowClusterRequest) String() string {
 func (*ShowClusterRequest) ProtoMessage() {}
 
 func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5636,7 +5903,7 @@ func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterRequest.ProtoReflect.Descriptor instead.
 func (*ShowClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
 }
 
 type ShowClusterResponse struct {
@@ -5652,7 +5919,7 @@ type ShowClusterResponse struct {
 
 func (x *ShowClusterResponse) Reset() {
 	*x = ShowClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5664,7 +5931,7 @@ func (x *ShowClusterResponse) String() string {
 func (*ShowClusterResponse) ProtoMessage() {}
 
 func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5677,7 +5944,7 @@ func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterResponse.ProtoReflect.Descriptor instead.
 func (*ShowClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ShowClusterResponse) GetCluster() *Cluster {
@@ -5724,7 +5991,7 @@ type SetAutolockRequest struct {
 
 func (x *SetAutolockRequest) Reset() {
 	*x = SetAutolockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5736,7 +6003,7 @@ func (x *SetAutolockRequest) String() string {
 func (*SetAutolockRequest) ProtoMessage() {}
 
 func (x *SetAutolockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5749,7 +6016,7 @@ func (x *SetAutolockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutolockRequest.ProtoReflect.Descriptor instead.
 func (*SetAutolockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SetAutolockRequest) GetOn() bool {
@@ -5768,7 +6035,7 @@ type SetAutolockResponse struct {
 
 func (x *SetAutolockResponse) Reset() {
 	*x = SetAutolockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5780,7 +6047,7 @@ func (x *SetAutolockResponse) String() string {
 func (*SetAutolockResponse) ProtoMessage() {}
 
 func (x *SetAutolockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5793,7 +6060,7 @@ func (x *SetAutolockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutolockResponse.ProtoReflect.Descriptor instead.
 func (*SetAutolockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SetAutolockResponse) GetKey() string {
@@ -5813,7 +6080,7 @@ type UpdateClusterRequest struct {
 
 func (x *UpdateClusterRequest) Reset() {
 	*x = UpdateClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5825,7 +6092,7 @@ func (x *UpdateClusterRequest) String() string {
 func (*UpdateClusterRequest) ProtoMessage() {}
 
 func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5838,7 +6105,7 @@ func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpdateClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *UpdateClusterRequest) GetSettings() *ClusterSettings {
@@ -5863,7 +6130,7 @@ type UpdateClusterResponse struct {
 
 func (x *UpdateClusterResponse) Reset() {
 	*x = UpdateClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5875,7 +6142,7 @@ func (x *UpdateClusterResponse) String() string {
 func (*UpdateClusterResponse) ProtoMessage() {}
 
 func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5888,7 +6155,7 @@ func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpdateClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
 }
 
 // ChangeOwnTaskRequest names a task of the caller's node by its whole ID.
@@ -5906,7 +6173,7 @@ type ChangeOwnTaskRequest struct {
 
 func (x *ChangeOwnTaskRequest) Reset() {
 	*x = ChangeOwnTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5918,7 +6185,7 @@ func (x *ChangeOwnTaskRequest) String() string {
 func (*ChangeOwnTaskRequest) ProtoMessage() {}
 
 func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5931,7 +6198,7 @@ func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ChangeOwnTaskRequest) GetNode() string {
@@ -5990,7 +6257,7 @@ type ChangeOwnTaskResponse struct {
 
 func (x *ChangeOwnTaskResponse) Reset() {
 	*x = ChangeOwnTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6002,7 +6269,7 @@ func (x *ChangeOwnTaskResponse) String() string {
 func (*ChangeOwnTaskResponse) ProtoMessage() {}
 
 func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6015,7 +6282,7 @@ func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
 }
 
 // User is somebody who works from another machine (spec.User).
@@ -6040,7 +6307,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6052,7 +6319,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6065,7 +6332,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *User) GetId() string {
@@ -6156,7 +6423,7 @@ type CredentialRequest struct {
 
 func (x *CredentialRequest) Reset() {
 	*x = CredentialRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6168,7 +6435,7 @@ func (x *CredentialRequest) String() string {
 func (*CredentialRequest) ProtoMessage() {}
 
 func (x *CredentialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6181,7 +6448,7 @@ func (x *CredentialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CredentialRequest.ProtoReflect.Descriptor instead.
 func (*CredentialRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *CredentialRequest) GetCsr() []byte {
@@ -6212,7 +6479,7 @@ type UserKey struct {
 
 func (x *UserKey) Reset() {
 	*x = UserKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6224,7 +6491,7 @@ func (x *UserKey) String() string {
 func (*UserKey) ProtoMessage() {}
 
 func (x *UserKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6237,7 +6504,7 @@ func (x *UserKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserKey.ProtoReflect.Descriptor instead.
 func (*UserKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *UserKey) GetId() string {
@@ -6286,7 +6553,7 @@ type CreateUserRequest struct {
 
 func (x *CreateUserRequest) Reset() {
 	*x = CreateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6298,7 +6565,7 @@ func (x *CreateUserRequest) String() string {
 func (*CreateUserRequest) ProtoMessage() {}
 
 func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6311,7 +6578,7 @@ func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserRequest.ProtoReflect.Descriptor instead.
 func (*CreateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CreateUserRequest) GetUser() *User {
@@ -6346,7 +6613,7 @@ type CreateUserResponse struct {
 
 func (x *CreateUserResponse) Reset() {
 	*x = CreateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6358,7 +6625,7 @@ func (x *CreateUserResponse) String() string {
 func (*CreateUserResponse) ProtoMessage() {}
 
 func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6371,7 +6638,7 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CreateUserResponse) GetUser() *User {
@@ -6412,7 +6679,7 @@ type UpdateUserRequest struct {
 
 func (x *UpdateUserRequest) Reset() {
 	*x = UpdateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6424,7 +6691,7 @@ func (x *UpdateUserRequest) String() string {
 func (*UpdateUserRequest) ProtoMessage() {}
 
 func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6437,7 +6704,7 @@ func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserRequest.ProtoReflect.Descriptor instead.
 func (*UpdateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *UpdateUserRequest) GetRef() string {
@@ -6514,7 +6781,7 @@ type UpdateUserResponse struct {
 
 func (x *UpdateUserResponse) Reset() {
 	*x = UpdateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6526,7 +6793,7 @@ func (x *UpdateUserResponse) String() string {
 func (*UpdateUserResponse) ProtoMessage() {}
 
 func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6539,7 +6806,7 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *UpdateUserResponse) GetUser() *User {
@@ -6572,7 +6839,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6584,7 +6851,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6597,7 +6864,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ListUsersRequest) GetRefs() []string {
@@ -6616,7 +6883,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6628,7 +6895,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6641,7 +6908,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -6660,7 +6927,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6672,7 +6939,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6685,7 +6952,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RemoveUserRequest) GetRef() string {
@@ -6703,7 +6970,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6715,7 +6982,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6728,7 +6995,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
 }
 
 type AcceptInvitationRequest struct {
@@ -6742,7 +7009,7 @@ type AcceptInvitationRequest struct {
 
 func (x *AcceptInvitationRequest) Reset() {
 	*x = AcceptInvitationRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6754,7 +7021,7 @@ func (x *AcceptInvitationRequest) String() string {
 func (*AcceptInvitationRequest) ProtoMessage() {}
 
 func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6767,7 +7034,7 @@ func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptInvitationRequest.ProtoReflect.Descriptor instead.
 func (*AcceptInvitationRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *AcceptInvitationRequest) GetSecret() string {
@@ -6801,7 +7068,7 @@ type RenewLoginRequest struct {
 
 func (x *RenewLoginRequest) Reset() {
 	*x = RenewLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6813,7 +7080,7 @@ func (x *RenewLoginRequest) String() string {
 func (*RenewLoginRequest) ProtoMessage() {}
 
 func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6826,7 +7093,7 @@ func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLoginRequest.ProtoReflect.Descriptor instead.
 func (*RenewLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RenewLoginRequest) GetCsr() []byte {
@@ -6856,7 +7123,7 @@ type Login struct {
 
 func (x *Login) Reset() {
 	*x = Login{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6868,7 +7135,7 @@ func (x *Login) String() string {
 func (*Login) ProtoMessage() {}
 
 func (x *Login) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6881,7 +7148,7 @@ func (x *Login) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Login.ProtoReflect.Descriptor instead.
 func (*Login) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Login) GetUser() *User {
@@ -6920,7 +7187,7 @@ type ShowLoginRequest struct {
 
 func (x *ShowLoginRequest) Reset() {
 	*x = ShowLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6932,7 +7199,7 @@ func (x *ShowLoginRequest) String() string {
 func (*ShowLoginRequest) ProtoMessage() {}
 
 func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6945,7 +7212,7 @@ func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginRequest.ProtoReflect.Descriptor instead.
 func (*ShowLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
 }
 
 type ShowLoginResponse struct {
@@ -6957,7 +7224,7 @@ type ShowLoginResponse struct {
 
 func (x *ShowLoginResponse) Reset() {
 	*x = ShowLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6969,7 +7236,7 @@ func (x *ShowLoginResponse) String() string {
 func (*ShowLoginResponse) ProtoMessage() {}
 
 func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6982,7 +7249,7 @@ func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginResponse.ProtoReflect.Descriptor instead.
 func (*ShowLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ShowLoginResponse) GetUser() *User {
@@ -7000,7 +7267,7 @@ type ShowPageTokenRequest struct {
 
 func (x *ShowPageTokenRequest) Reset() {
 	*x = ShowPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7012,7 +7279,7 @@ func (x *ShowPageTokenRequest) String() string {
 func (*ShowPageTokenRequest) ProtoMessage() {}
 
 func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7025,7 +7292,7 @@ func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
 }
 
 type ShowPageTokenResponse struct {
@@ -7038,7 +7305,7 @@ type ShowPageTokenResponse struct {
 
 func (x *ShowPageTokenResponse) Reset() {
 	*x = ShowPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7050,7 +7317,7 @@ func (x *ShowPageTokenResponse) String() string {
 func (*ShowPageTokenResponse) ProtoMessage() {}
 
 func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7063,7 +7330,7 @@ func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ShowPageTokenResponse) GetToken() string {
@@ -7089,7 +7356,7 @@ type CheckPageTokenRequest struct {
 
 func (x *CheckPageTokenRequest) Reset() {
 	*x = CheckPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7101,7 +7368,7 @@ func (x *CheckPageTokenRequest) String() string {
 func (*CheckPageTokenRequest) ProtoMessage() {}
 
 func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7114,7 +7381,7 @@ func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *CheckPageTokenRequest) GetToken() string {
@@ -7135,7 +7402,7 @@ type CheckPageTokenResponse struct {
 
 func (x *CheckPageTokenResponse) Reset() {
 	*x = CheckPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7147,7 +7414,7 @@ func (x *CheckPageTokenResponse) String() string {
 func (*CheckPageTokenResponse) ProtoMessage() {}
 
 func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7160,7 +7427,7 @@ func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CheckPageTokenResponse) GetUser() *User {
@@ -7198,7 +7465,7 @@ type Actor struct {
 
 func (x *Actor) Reset() {
 	*x = Actor{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7210,7 +7477,7 @@ func (x *Actor) String() string {
 func (*Actor) ProtoMessage() {}
 
 func (x *Actor) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7223,7 +7490,7 @@ func (x *Actor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Actor.ProtoReflect.Descriptor instead.
 func (*Actor) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Actor) GetUser() string {
@@ -7282,7 +7549,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7294,7 +7561,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7307,7 +7574,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *AuditEntry) GetId() string {
@@ -7404,7 +7671,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7416,7 +7683,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7429,7 +7696,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ListAuditRequest) GetSinceMs() int64 {
@@ -7455,7 +7722,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7467,7 +7734,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7480,7 +7747,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -7500,7 +7767,7 @@ type RecordAuditRequest struct {
 
 func (x *RecordAuditRequest) Reset() {
 	*x = RecordAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7512,7 +7779,7 @@ func (x *RecordAuditRequest) String() string {
 func (*RecordAuditRequest) ProtoMessage() {}
 
 func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7525,7 +7792,7 @@ func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditRequest.ProtoReflect.Descriptor instead.
 func (*RecordAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RecordAuditRequest) GetNode() string {
@@ -7550,7 +7817,7 @@ type RecordAuditResponse struct {
 
 func (x *RecordAuditResponse) Reset() {
 	*x = RecordAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7562,7 +7829,7 @@ func (x *RecordAuditResponse) String() string {
 func (*RecordAuditResponse) ProtoMessage() {}
 
 func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7575,7 +7842,7 @@ func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditResponse.ProtoReflect.Descriptor instead.
 func (*RecordAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
 }
 
 // AuthorizeRequest has a call of the service Node that a user makes.
@@ -7591,7 +7858,7 @@ type AuthorizeRequest struct {
 
 func (x *AuthorizeRequest) Reset() {
 	*x = AuthorizeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7603,7 +7870,7 @@ func (x *AuthorizeRequest) String() string {
 func (*AuthorizeRequest) ProtoMessage() {}
 
 func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7616,7 +7883,7 @@ func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeRequest.ProtoReflect.Descriptor instead.
 func (*AuthorizeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AuthorizeRequest) GetNode() string {
@@ -7659,7 +7926,7 @@ type AuthorizeResponse struct {
 
 func (x *AuthorizeResponse) Reset() {
 	*x = AuthorizeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7671,7 +7938,7 @@ func (x *AuthorizeResponse) String() string {
 func (*AuthorizeResponse) ProtoMessage() {}
 
 func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7684,7 +7951,7 @@ func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeResponse.ProtoReflect.Descriptor instead.
 func (*AuthorizeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AuthorizeResponse) GetRole() string {
@@ -7728,7 +7995,7 @@ type ImageRights struct {
 
 func (x *ImageRights) Reset() {
 	*x = ImageRights{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7740,7 +8007,7 @@ func (x *ImageRights) String() string {
 func (*ImageRights) ProtoMessage() {}
 
 func (x *ImageRights) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7753,7 +8020,7 @@ func (x *ImageRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRights.ProtoReflect.Descriptor instead.
 func (*ImageRights) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ImageRights) GetStacks() []string {
@@ -7802,7 +8069,7 @@ type ReadViewRequest struct {
 
 func (x *ReadViewRequest) Reset() {
 	*x = ReadViewRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7814,7 +8081,7 @@ func (x *ReadViewRequest) String() string {
 func (*ReadViewRequest) ProtoMessage() {}
 
 func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7827,7 +8094,7 @@ func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewRequest.ProtoReflect.Descriptor instead.
 func (*ReadViewRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ReadViewRequest) GetNode() string {
@@ -7927,7 +8194,7 @@ type ReadViewResponse struct {
 
 func (x *ReadViewResponse) Reset() {
 	*x = ReadViewResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7939,7 +8206,7 @@ func (x *ReadViewResponse) String() string {
 func (*ReadViewResponse) ProtoMessage() {}
 
 func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7952,7 +8219,7 @@ func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewResponse.ProtoReflect.Descriptor instead.
 func (*ReadViewResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ReadViewResponse) GetServices() []*Service {
@@ -7994,20 +8261,22 @@ type CreateNetworkRequest struct {
 	Mtu           int32                  `protobuf:"varint,7,opt,name=mtu,proto3" json:"mtu,omitempty"`
 	Internal      bool                   `protobuf:"varint,8,opt,name=internal,proto3" json:"internal,omitempty"`
 	Options       map[string]string      `protobuf:"bytes,9,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Node          string                 `protobuf:"bytes,10,opt,name=node,proto3" json:"node,omitempty"`                                                                                                            // ID or name, of driver bridge
+	Node          string                 `protobuf:"bytes,10,opt,name=node,proto3" json:"node,omitempty"`                                                                                                            // ID or name, of driver bridge and of config_only
 	Id            string                 `protobuf:"bytes,11,opt,name=id,proto3" json:"id,omitempty"`                                                                                                                // as of CreateServiceRequest
 	Policy        string                 `protobuf:"bytes,12,opt,name=policy,proto3" json:"policy,omitempty"`                                                                                                        // allow (empty) or deny
 	Unattachable  bool                   `protobuf:"varint,13,opt,name=unattachable,proto3" json:"unattachable,omitempty"`                                                                                           // workers can't attach containers to it
 	Reserved      map[string]string      `protobuf:"bytes,14,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                          // see Network
 	Ipv6          bool                   `protobuf:"varint,15,opt,name=ipv6,proto3" json:"ipv6,omitempty"`                                                                                                           // it gets a subnet of IPv6, too, if subnets has none
 	IpamOptions   map[string]string      `protobuf:"bytes,16,rep,name=ipam_options,json=ipamOptions,proto3" json:"ipam_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // see Network
+	ConfigOnly    bool                   `protobuf:"varint,17,opt,name=config_only,json=configOnly,proto3" json:"config_only,omitempty"`                                                                             // it only has the settings of node for networks on the LAN
+	ConfigFrom    string                 `protobuf:"bytes,18,opt,name=config_from,json=configFrom,proto3" json:"config_from,omitempty"`                                                                              // takes its settings from this config-only network
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateNetworkRequest) Reset() {
 	*x = CreateNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8019,7 +8288,7 @@ func (x *CreateNetworkRequest) String() string {
 func (*CreateNetworkRequest) ProtoMessage() {}
 
 func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8032,7 +8301,7 @@ func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkRequest.ProtoReflect.Descriptor instead.
 func (*CreateNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CreateNetworkRequest) GetName() string {
@@ -8147,6 +8416,20 @@ func (x *CreateNetworkRequest) GetIpamOptions() map[string]string {
 	return nil
 }
 
+func (x *CreateNetworkRequest) GetConfigOnly() bool {
+	if x != nil {
+		return x.ConfigOnly
+	}
+	return false
+}
+
+func (x *CreateNetworkRequest) GetConfigFrom() string {
+	if x != nil {
+		return x.ConfigFrom
+	}
+	return ""
+}
+
 type CreateNetworkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Network       *Network               `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
@@ -8156,7 +8439,7 @@ type CreateNetworkResponse struct {
 
 func (x *CreateNetworkResponse) Reset() {
 	*x = CreateNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8168,7 +8451,7 @@ func (x *CreateNetworkResponse) String() string {
 func (*CreateNetworkResponse) ProtoMessage() {}
 
 func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8181,7 +8464,7 @@ func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkResponse.ProtoReflect.Descriptor instead.
 func (*CreateNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *CreateNetworkResponse) GetNetwork() *Network {
@@ -8200,7 +8483,7 @@ type ListNetworksRequest struct {
 
 func (x *ListNetworksRequest) Reset() {
 	*x = ListNetworksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8212,7 +8495,7 @@ func (x *ListNetworksRequest) String() string {
 func (*ListNetworksRequest) ProtoMessage() {}
 
 func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8225,7 +8508,7 @@ func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksRequest.ProtoReflect.Descriptor instead.
 func (*ListNetworksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ListNetworksRequest) GetRefs() []string {
@@ -8244,7 +8527,7 @@ type ListNetworksResponse struct {
 
 func (x *ListNetworksResponse) Reset() {
 	*x = ListNetworksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8256,7 +8539,7 @@ func (x *ListNetworksResponse) String() string {
 func (*ListNetworksResponse) ProtoMessage() {}
 
 func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8269,7 +8552,7 @@ func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksResponse.ProtoReflect.Descriptor instead.
 func (*ListNetworksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListNetworksResponse) GetNetworks() []*Network {
@@ -8282,13 +8565,14 @@ func (x *ListNetworksResponse) GetNetworks() []*Network {
 type RemoveNetworkRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ref           string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"` // ID: remove only this node's part of a config-only network
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RemoveNetworkRequest) Reset() {
 	*x = RemoveNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8300,7 +8584,7 @@ func (x *RemoveNetworkRequest) String() string {
 func (*RemoveNetworkRequest) ProtoMessage() {}
 
 func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8313,12 +8597,19 @@ func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *RemoveNetworkRequest) GetRef() string {
 	if x != nil {
 		return x.Ref
+	}
+	return ""
+}
+
+func (x *RemoveNetworkRequest) GetNode() string {
+	if x != nil {
+		return x.Node
 	}
 	return ""
 }
@@ -8331,7 +8622,7 @@ type RemoveNetworkResponse struct {
 
 func (x *RemoveNetworkResponse) Reset() {
 	*x = RemoveNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8343,7 +8634,7 @@ func (x *RemoveNetworkResponse) String() string {
 func (*RemoveNetworkResponse) ProtoMessage() {}
 
 func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8356,7 +8647,7 @@ func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
 }
 
 // Address is a floating address.
@@ -8381,7 +8672,7 @@ type Address struct {
 
 func (x *Address) Reset() {
 	*x = Address{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8393,7 +8684,7 @@ func (x *Address) String() string {
 func (*Address) ProtoMessage() {}
 
 func (x *Address) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8406,7 +8697,7 @@ func (x *Address) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Address.ProtoReflect.Descriptor instead.
 func (*Address) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Address) GetId() string {
@@ -8515,7 +8806,7 @@ type AddressStatus struct {
 
 func (x *AddressStatus) Reset() {
 	*x = AddressStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8527,7 +8818,7 @@ func (x *AddressStatus) String() string {
 func (*AddressStatus) ProtoMessage() {}
 
 func (x *AddressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8540,7 +8831,7 @@ func (x *AddressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus.ProtoReflect.Descriptor instead.
 func (*AddressStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *AddressStatus) GetHolders() []string {
@@ -8599,7 +8890,7 @@ type AddressState struct {
 
 func (x *AddressState) Reset() {
 	*x = AddressState{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8611,7 +8902,7 @@ func (x *AddressState) String() string {
 func (*AddressState) ProtoMessage() {}
 
 func (x *AddressState) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8624,7 +8915,7 @@ func (x *AddressState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressState.ProtoReflect.Descriptor instead.
 func (*AddressState) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *AddressState) GetId() string {
@@ -8671,7 +8962,7 @@ type CreateAddressRequest struct {
 
 func (x *CreateAddressRequest) Reset() {
 	*x = CreateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8683,7 +8974,7 @@ func (x *CreateAddressRequest) String() string {
 func (*CreateAddressRequest) ProtoMessage() {}
 
 func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8696,7 +8987,7 @@ func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressRequest.ProtoReflect.Descriptor instead.
 func (*CreateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *CreateAddressRequest) GetAddress() *Address {
@@ -8715,7 +9006,7 @@ type CreateAddressResponse struct {
 
 func (x *CreateAddressResponse) Reset() {
 	*x = CreateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8727,7 +9018,7 @@ func (x *CreateAddressResponse) String() string {
 func (*CreateAddressResponse) ProtoMessage() {}
 
 func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8740,7 +9031,7 @@ func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressResponse.ProtoReflect.Descriptor instead.
 func (*CreateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *CreateAddressResponse) GetAddress() *Address {
@@ -8761,7 +9052,7 @@ type UpdateAddressRequest struct {
 
 func (x *UpdateAddressRequest) Reset() {
 	*x = UpdateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8773,7 +9064,7 @@ func (x *UpdateAddressRequest) String() string {
 func (*UpdateAddressRequest) ProtoMessage() {}
 
 func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8786,7 +9077,7 @@ func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressRequest.ProtoReflect.Descriptor instead.
 func (*UpdateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *UpdateAddressRequest) GetRef() string {
@@ -8819,7 +9110,7 @@ type UpdateAddressResponse struct {
 
 func (x *UpdateAddressResponse) Reset() {
 	*x = UpdateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8831,7 +9122,7 @@ func (x *UpdateAddressResponse) String() string {
 func (*UpdateAddressResponse) ProtoMessage() {}
 
 func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8844,7 +9135,7 @@ func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressResponse.ProtoReflect.Descriptor instead.
 func (*UpdateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *UpdateAddressResponse) GetAddress() *Address {
@@ -8864,7 +9155,7 @@ type MoveAddressRequest struct {
 
 func (x *MoveAddressRequest) Reset() {
 	*x = MoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8876,7 +9167,7 @@ func (x *MoveAddressRequest) String() string {
 func (*MoveAddressRequest) ProtoMessage() {}
 
 func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8889,7 +9180,7 @@ func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*MoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *MoveAddressRequest) GetRef() string {
@@ -8915,7 +9206,7 @@ type MoveAddressResponse struct {
 
 func (x *MoveAddressResponse) Reset() {
 	*x = MoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8927,7 +9218,7 @@ func (x *MoveAddressResponse) String() string {
 func (*MoveAddressResponse) ProtoMessage() {}
 
 func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8940,7 +9231,7 @@ func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*MoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *MoveAddressResponse) GetAddress() *Address {
@@ -8959,7 +9250,7 @@ type ListAddressesRequest struct {
 
 func (x *ListAddressesRequest) Reset() {
 	*x = ListAddressesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8971,7 +9262,7 @@ func (x *ListAddressesRequest) String() string {
 func (*ListAddressesRequest) ProtoMessage() {}
 
 func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8984,7 +9275,7 @@ func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesRequest.ProtoReflect.Descriptor instead.
 func (*ListAddressesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ListAddressesRequest) GetRefs() []string {
@@ -9003,7 +9294,7 @@ type ListAddressesResponse struct {
 
 func (x *ListAddressesResponse) Reset() {
 	*x = ListAddressesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9015,7 +9306,7 @@ func (x *ListAddressesResponse) String() string {
 func (*ListAddressesResponse) ProtoMessage() {}
 
 func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9028,7 +9319,7 @@ func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesResponse.ProtoReflect.Descriptor instead.
 func (*ListAddressesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ListAddressesResponse) GetAddresses() []*Address {
@@ -9047,7 +9338,7 @@ type RemoveAddressRequest struct {
 
 func (x *RemoveAddressRequest) Reset() {
 	*x = RemoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9059,7 +9350,7 @@ func (x *RemoveAddressRequest) String() string {
 func (*RemoveAddressRequest) ProtoMessage() {}
 
 func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9072,7 +9363,7 @@ func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*RemoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *RemoveAddressRequest) GetRef() string {
@@ -9090,7 +9381,7 @@ type RemoveAddressResponse struct {
 
 func (x *RemoveAddressResponse) Reset() {
 	*x = RemoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9102,7 +9393,7 @@ func (x *RemoveAddressResponse) String() string {
 func (*RemoveAddressResponse) ProtoMessage() {}
 
 func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9115,7 +9406,7 @@ func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*RemoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 // ConnectNetwork attaches a running task or service, which goes on running.
@@ -9135,7 +9426,7 @@ type ConnectNetworkRequest struct {
 
 func (x *ConnectNetworkRequest) Reset() {
 	*x = ConnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9147,7 +9438,7 @@ func (x *ConnectNetworkRequest) String() string {
 func (*ConnectNetworkRequest) ProtoMessage() {}
 
 func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9160,7 +9451,7 @@ func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ConnectNetworkRequest) GetNetwork() string {
@@ -9229,7 +9520,7 @@ type ConnectNetworkResponse struct {
 
 func (x *ConnectNetworkResponse) Reset() {
 	*x = ConnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9241,7 +9532,7 @@ func (x *ConnectNetworkResponse) String() string {
 func (*ConnectNetworkResponse) ProtoMessage() {}
 
 func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9254,7 +9545,7 @@ func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ConnectNetworkResponse) GetTask() *Task {
@@ -9281,7 +9572,7 @@ type DisconnectNetworkRequest struct {
 
 func (x *DisconnectNetworkRequest) Reset() {
 	*x = DisconnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9293,7 +9584,7 @@ func (x *DisconnectNetworkRequest) String() string {
 func (*DisconnectNetworkRequest) ProtoMessage() {}
 
 func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9306,7 +9597,7 @@ func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *DisconnectNetworkRequest) GetNetwork() string {
@@ -9333,7 +9624,7 @@ type DisconnectNetworkResponse struct {
 
 func (x *DisconnectNetworkResponse) Reset() {
 	*x = DisconnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9345,7 +9636,7 @@ func (x *DisconnectNetworkResponse) String() string {
 func (*DisconnectNetworkResponse) ProtoMessage() {}
 
 func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9358,7 +9649,7 @@ func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *DisconnectNetworkResponse) GetTask() *Task {
@@ -9389,7 +9680,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9401,7 +9692,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9414,7 +9705,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *WatchRequest) GetServices() []string {
@@ -9467,7 +9758,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9479,7 +9770,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9492,7 +9783,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *WatchResponse) GetServices() []*Service {
@@ -9540,7 +9831,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9552,7 +9843,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9565,7 +9856,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *EventsRequest) GetSinceMs() int64 {
@@ -9598,7 +9889,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9610,7 +9901,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9623,7 +9914,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Event) GetAtMs() int64 {
@@ -9694,7 +9985,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9706,7 +9997,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9719,7 +10010,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
@@ -9745,7 +10036,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9757,7 +10048,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9770,7 +10061,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *CreateServiceResponse) GetService() *Service {
@@ -9799,7 +10090,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9811,7 +10102,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9824,7 +10115,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *UpdateServiceRequest) GetRef() string {
@@ -9899,7 +10190,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9911,7 +10202,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9924,7 +10215,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *UpdateServiceResponse) GetService() *Service {
@@ -9943,7 +10234,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9955,7 +10246,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9968,7 +10259,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ListServicesRequest) GetRefs() []string {
@@ -9987,7 +10278,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9999,7 +10290,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10012,7 +10303,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -10031,7 +10322,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10043,7 +10334,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10056,7 +10347,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RemoveServiceRequest) GetRef() string {
@@ -10074,7 +10365,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10086,7 +10377,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10099,7 +10390,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 type CreateTaskRequest struct {
@@ -10118,7 +10409,7 @@ type CreateTaskRequest struct {
 
 func (x *CreateTaskRequest) Reset() {
 	*x = CreateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10130,7 +10421,7 @@ func (x *CreateTaskRequest) String() string {
 func (*CreateTaskRequest) ProtoMessage() {}
 
 func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10143,7 +10434,7 @@ func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskRequest.ProtoReflect.Descriptor instead.
 func (*CreateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *CreateTaskRequest) GetName() string {
@@ -10211,7 +10502,7 @@ type CreateTaskResponse struct {
 
 func (x *CreateTaskResponse) Reset() {
 	*x = CreateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10223,7 +10514,7 @@ func (x *CreateTaskResponse) String() string {
 func (*CreateTaskResponse) ProtoMessage() {}
 
 func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10236,7 +10527,7 @@ func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskResponse.ProtoReflect.Descriptor instead.
 func (*CreateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *CreateTaskResponse) GetTask() *Task {
@@ -10258,7 +10549,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10270,7 +10561,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10283,7 +10574,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListTasksRequest) GetRefs() []string {
@@ -10323,7 +10614,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10335,7 +10626,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10348,7 +10639,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -10369,7 +10660,7 @@ type StopTaskRequest struct {
 
 func (x *StopTaskRequest) Reset() {
 	*x = StopTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10381,7 +10672,7 @@ func (x *StopTaskRequest) String() string {
 func (*StopTaskRequest) ProtoMessage() {}
 
 func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10394,7 +10685,7 @@ func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
 func (*StopTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *StopTaskRequest) GetRef() string {
@@ -10426,7 +10717,7 @@ type StopTaskResponse struct {
 
 func (x *StopTaskResponse) Reset() {
 	*x = StopTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10438,7 +10729,7 @@ func (x *StopTaskResponse) String() string {
 func (*StopTaskResponse) ProtoMessage() {}
 
 func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10451,7 +10742,7 @@ func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
 func (*StopTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 type StartTaskRequest struct {
@@ -10467,7 +10758,7 @@ type StartTaskRequest struct {
 
 func (x *StartTaskRequest) Reset() {
 	*x = StartTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10479,7 +10770,7 @@ func (x *StartTaskRequest) String() string {
 func (*StartTaskRequest) ProtoMessage() {}
 
 func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10492,7 +10783,7 @@ func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *StartTaskRequest) GetRef() string {
@@ -10539,7 +10830,7 @@ type StartTaskResponse struct {
 
 func (x *StartTaskResponse) Reset() {
 	*x = StartTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10551,7 +10842,7 @@ func (x *StartTaskResponse) String() string {
 func (*StartTaskResponse) ProtoMessage() {}
 
 func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10564,7 +10855,7 @@ func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *StartTaskResponse) GetTask() *Task {
@@ -10584,7 +10875,7 @@ type RenameTaskRequest struct {
 
 func (x *RenameTaskRequest) Reset() {
 	*x = RenameTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10596,7 +10887,7 @@ func (x *RenameTaskRequest) String() string {
 func (*RenameTaskRequest) ProtoMessage() {}
 
 func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10609,7 +10900,7 @@ func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskRequest.ProtoReflect.Descriptor instead.
 func (*RenameTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *RenameTaskRequest) GetRef() string {
@@ -10635,7 +10926,7 @@ type RenameTaskResponse struct {
 
 func (x *RenameTaskResponse) Reset() {
 	*x = RenameTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10647,7 +10938,7 @@ func (x *RenameTaskResponse) String() string {
 func (*RenameTaskResponse) ProtoMessage() {}
 
 func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10660,7 +10951,7 @@ func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskResponse.ProtoReflect.Descriptor instead.
 func (*RenameTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *RenameTaskResponse) GetTask() *Task {
@@ -10684,7 +10975,7 @@ type UpdateTaskRequest struct {
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10696,7 +10987,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10709,7 +11000,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *UpdateTaskRequest) GetRef() string {
@@ -10765,7 +11056,7 @@ type ListAttachableRequest struct {
 
 func (x *ListAttachableRequest) Reset() {
 	*x = ListAttachableRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10777,7 +11068,7 @@ func (x *ListAttachableRequest) String() string {
 func (*ListAttachableRequest) ProtoMessage() {}
 
 func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10790,7 +11081,7 @@ func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ListAttachableRequest) GetNode() string {
@@ -10824,7 +11115,7 @@ type ListAttachableResponse struct {
 
 func (x *ListAttachableResponse) Reset() {
 	*x = ListAttachableResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10836,7 +11127,7 @@ func (x *ListAttachableResponse) String() string {
 func (*ListAttachableResponse) ProtoMessage() {}
 
 func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10849,7 +11140,7 @@ func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListAttachableResponse) GetNetworks() []*Network {
@@ -10878,7 +11169,7 @@ type ListAttachedRequest struct {
 
 func (x *ListAttachedRequest) Reset() {
 	*x = ListAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10890,7 +11181,7 @@ func (x *ListAttachedRequest) String() string {
 func (*ListAttachedRequest) ProtoMessage() {}
 
 func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10903,7 +11194,7 @@ func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ListAttachedRequest) GetNode() string {
@@ -10943,7 +11234,7 @@ type ListAttachedResponse struct {
 
 func (x *ListAttachedResponse) Reset() {
 	*x = ListAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10955,7 +11246,7 @@ func (x *ListAttachedResponse) String() string {
 func (*ListAttachedResponse) ProtoMessage() {}
 
 func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10968,7 +11259,7 @@ func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ListAttachedResponse) GetTasks() []*Task {
@@ -10997,7 +11288,7 @@ type ChangeAttachedRequest struct {
 
 func (x *ChangeAttachedRequest) Reset() {
 	*x = ChangeAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11009,7 +11300,7 @@ func (x *ChangeAttachedRequest) String() string {
 func (*ChangeAttachedRequest) ProtoMessage() {}
 
 func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11022,7 +11313,7 @@ func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ChangeAttachedRequest) GetNode() string {
@@ -11143,7 +11434,7 @@ type ChangeAttachedResponse struct {
 
 func (x *ChangeAttachedResponse) Reset() {
 	*x = ChangeAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11155,7 +11446,7 @@ func (x *ChangeAttachedResponse) String() string {
 func (*ChangeAttachedResponse) ProtoMessage() {}
 
 func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11168,7 +11459,7 @@ func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ChangeAttachedResponse) GetTask() *Task {
@@ -11196,7 +11487,7 @@ type OfferAddressRequest struct {
 
 func (x *OfferAddressRequest) Reset() {
 	*x = OfferAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11208,7 +11499,7 @@ func (x *OfferAddressRequest) String() string {
 func (*OfferAddressRequest) ProtoMessage() {}
 
 func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11221,7 +11512,7 @@ func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
 func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *OfferAddressRequest) GetNode() string {
@@ -11254,7 +11545,7 @@ type OfferAddressResponse struct {
 
 func (x *OfferAddressResponse) Reset() {
 	*x = OfferAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11266,7 +11557,7 @@ func (x *OfferAddressResponse) String() string {
 func (*OfferAddressResponse) ProtoMessage() {}
 
 func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11279,7 +11570,7 @@ func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
 func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *OfferAddressResponse) GetAddr() string {
@@ -11304,7 +11595,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11316,7 +11607,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11329,7 +11620,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Attached) GetId() string {
@@ -11383,7 +11674,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11395,7 +11686,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11408,7 +11699,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -11427,7 +11718,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11439,7 +11730,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11452,7 +11743,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -11471,7 +11762,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11483,7 +11774,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11496,7 +11787,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -11520,7 +11811,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11532,7 +11823,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11545,7 +11836,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -11599,7 +11890,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11611,7 +11902,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11624,7 +11915,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -11644,7 +11935,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11656,7 +11947,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11669,7 +11960,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -11694,7 +11985,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11706,7 +11997,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11719,7 +12010,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 type JoinNodeRequest struct {
@@ -11734,7 +12025,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11746,7 +12037,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11759,7 +12050,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -11804,7 +12095,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11816,7 +12107,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11829,7 +12120,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -11886,7 +12177,7 @@ type AdoptRequest struct {
 
 func (x *AdoptRequest) Reset() {
 	*x = AdoptRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11898,7 +12189,7 @@ func (x *AdoptRequest) String() string {
 func (*AdoptRequest) ProtoMessage() {}
 
 func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11911,7 +12202,7 @@ func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptRequest.ProtoReflect.Descriptor instead.
 func (*AdoptRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *AdoptRequest) GetNode() string {
@@ -11944,7 +12235,7 @@ type AdoptResponse struct {
 
 func (x *AdoptResponse) Reset() {
 	*x = AdoptResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11956,7 +12247,7 @@ func (x *AdoptResponse) String() string {
 func (*AdoptResponse) ProtoMessage() {}
 
 func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11969,7 +12260,7 @@ func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptResponse.ProtoReflect.Descriptor instead.
 func (*AdoptResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *AdoptResponse) GetTasks() []*Task {
@@ -11990,7 +12281,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12002,7 +12293,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12015,7 +12306,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -12043,7 +12334,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12055,7 +12346,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12068,7 +12359,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -12088,7 +12379,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12100,7 +12391,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12113,7 +12404,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -12141,7 +12432,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12153,7 +12444,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12166,7 +12457,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Lock) GetKey() string {
@@ -12193,7 +12484,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12205,7 +12496,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12218,7 +12509,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -12236,7 +12527,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12248,7 +12539,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12261,7 +12552,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 type ShowTokenRequest struct {
@@ -12273,7 +12564,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12285,7 +12576,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12298,7 +12589,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -12319,7 +12610,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12331,7 +12622,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12344,7 +12635,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -12377,7 +12668,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12389,7 +12680,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12402,7 +12693,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -12421,7 +12712,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12433,7 +12724,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12446,7 +12737,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -12464,7 +12755,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12476,7 +12767,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12489,7 +12780,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 type ShowCAResponse struct {
@@ -12505,7 +12796,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12517,7 +12808,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12530,7 +12821,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -12577,7 +12868,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12589,7 +12880,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12602,7 +12893,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -12621,7 +12912,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12633,7 +12924,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12646,7 +12937,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -12664,7 +12955,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12676,7 +12967,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12689,7 +12980,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 type RotateCAResponse struct {
@@ -12701,7 +12992,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12713,7 +13004,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12726,7 +13017,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -12745,7 +13036,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12757,7 +13048,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12770,7 +13061,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -12791,7 +13082,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12803,7 +13094,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12816,7 +13107,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -12849,7 +13140,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12861,7 +13152,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12874,7 +13165,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -12893,7 +13184,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12905,7 +13196,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12918,7 +13209,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -12940,7 +13231,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12952,7 +13243,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12965,7 +13256,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -13005,7 +13296,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13017,7 +13308,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13030,7 +13321,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -13053,7 +13344,7 @@ type ReplaceBlobRequest struct {
 
 func (x *ReplaceBlobRequest) Reset() {
 	*x = ReplaceBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13065,7 +13356,7 @@ func (x *ReplaceBlobRequest) String() string {
 func (*ReplaceBlobRequest) ProtoMessage() {}
 
 func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13078,7 +13369,7 @@ func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ReplaceBlobRequest) GetBlob() *Blob {
@@ -13104,7 +13395,7 @@ type ReplaceBlobResponse struct {
 
 func (x *ReplaceBlobResponse) Reset() {
 	*x = ReplaceBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13116,7 +13407,7 @@ func (x *ReplaceBlobResponse) String() string {
 func (*ReplaceBlobResponse) ProtoMessage() {}
 
 func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13129,7 +13420,7 @@ func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ReplaceBlobResponse) GetBlob() *Blob {
@@ -13149,7 +13440,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13161,7 +13452,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13174,7 +13465,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -13200,7 +13491,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13212,7 +13503,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13225,7 +13516,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -13245,7 +13536,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13257,7 +13548,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13270,7 +13561,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -13295,7 +13586,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13307,7 +13598,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13320,7 +13611,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 type TaskBlobsRequest struct {
@@ -13333,7 +13624,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13345,7 +13636,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13358,7 +13649,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -13384,7 +13675,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13396,7 +13687,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13409,7 +13700,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -13430,7 +13721,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13442,7 +13733,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13455,7 +13746,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *RenewLeasesRequest) GetNode() string {
@@ -13489,7 +13780,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13501,7 +13792,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13514,7 +13805,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []string {
@@ -13547,7 +13838,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13559,7 +13850,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13572,7 +13863,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
@@ -13635,7 +13926,7 @@ type CheckChangesRequest struct {
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13647,7 +13938,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13660,7 +13951,7 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
@@ -13679,7 +13970,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13691,7 +13982,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13704,7 +13995,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -13726,7 +14017,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13738,7 +14029,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13751,7 +14042,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -13810,7 +14101,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13822,7 +14113,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13835,7 +14126,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -13963,7 +14254,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13975,7 +14266,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13988,7 +14279,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -14030,7 +14321,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14042,7 +14333,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14055,7 +14346,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -14126,6 +14417,7 @@ type ReportRequest struct {
 	Findings       map[string]*Finding      `protobuf:"bytes,60,rep,name=findings,proto3" json:"findings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                             // by the task's ID
 	CanaryCounts   map[string]*CanaryCounts `protobuf:"bytes,95,rep,name=canary_counts,json=canaryCounts,proto3" json:"canary_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // totals by the task's ID, for services with a canary; at most once a second
 	VolumePlugins  []string                 `protobuf:"bytes,61,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"`                                                                        // see NodeInfo
+	Lan            *LANReport               `protobuf:"bytes,121,opt,name=lan,proto3" json:"lan,omitempty"`                                                                                                                // absent: not known
 	Addresses      []*AddressState          `protobuf:"bytes,70,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	ListenAddr     string                   `protobuf:"bytes,71,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"` // see NodeInfo
 	DataPathAddr   string                   `protobuf:"bytes,72,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`
@@ -14137,7 +14429,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14149,7 +14441,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14162,7 +14454,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -14396,6 +14688,13 @@ func (x *ReportRequest) GetVolumePlugins() []string {
 	return nil
 }
 
+func (x *ReportRequest) GetLan() *LANReport {
+	if x != nil {
+		return x.Lan
+	}
+	return nil
+}
+
 func (x *ReportRequest) GetAddresses() []*AddressState {
 	if x != nil {
 		return x.Addresses
@@ -14443,7 +14742,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14455,7 +14754,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14468,7 +14767,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *HeldImage) GetName() string {
@@ -14509,7 +14808,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14521,7 +14820,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14534,7 +14833,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -14561,7 +14860,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14573,7 +14872,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14586,7 +14885,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -14612,7 +14911,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14624,7 +14923,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14637,7 +14936,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -14664,7 +14963,7 @@ type ImageNeed struct {
 
 func (x *ImageNeed) Reset() {
 	*x = ImageNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14676,7 +14975,7 @@ func (x *ImageNeed) String() string {
 func (*ImageNeed) ProtoMessage() {}
 
 func (x *ImageNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14689,7 +14988,7 @@ func (x *ImageNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageNeed.ProtoReflect.Descriptor instead.
 func (*ImageNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ImageNeed) GetKey() string {
@@ -14751,7 +15050,7 @@ type CheckImagesRequest struct {
 
 func (x *CheckImagesRequest) Reset() {
 	*x = CheckImagesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14763,7 +15062,7 @@ func (x *CheckImagesRequest) String() string {
 func (*CheckImagesRequest) ProtoMessage() {}
 
 func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14776,7 +15075,7 @@ func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesRequest.ProtoReflect.Descriptor instead.
 func (*CheckImagesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *CheckImagesRequest) GetNode() string {
@@ -14802,7 +15101,7 @@ type CheckImagesResponse struct {
 
 func (x *CheckImagesResponse) Reset() {
 	*x = CheckImagesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14814,7 +15113,7 @@ func (x *CheckImagesResponse) String() string {
 func (*CheckImagesResponse) ProtoMessage() {}
 
 func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14827,7 +15126,7 @@ func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesResponse.ProtoReflect.Descriptor instead.
 func (*CheckImagesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *CheckImagesResponse) GetNeeds() []*ImageNeed {
@@ -14845,7 +15144,7 @@ type ListImageNeedsRequest struct {
 
 func (x *ListImageNeedsRequest) Reset() {
 	*x = ListImageNeedsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14857,7 +15156,7 @@ func (x *ListImageNeedsRequest) String() string {
 func (*ListImageNeedsRequest) ProtoMessage() {}
 
 func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14870,7 +15169,7 @@ func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 type ListImageNeedsResponse struct {
@@ -14882,7 +15181,7 @@ type ListImageNeedsResponse struct {
 
 func (x *ListImageNeedsResponse) Reset() {
 	*x = ListImageNeedsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14894,7 +15193,7 @@ func (x *ListImageNeedsResponse) String() string {
 func (*ListImageNeedsResponse) ProtoMessage() {}
 
 func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14907,7 +15206,7 @@ func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *ListImageNeedsResponse) GetNeeds() []*ImageNeed {
@@ -14929,7 +15228,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14941,7 +15240,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14954,7 +15253,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -14993,7 +15292,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15005,7 +15304,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15018,7 +15317,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -15084,7 +15383,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15096,7 +15395,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15109,7 +15408,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -15220,7 +15519,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15232,7 +15531,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15245,7 +15544,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -15373,7 +15672,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15385,7 +15684,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15398,7 +15697,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -15460,7 +15759,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15472,7 +15771,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15485,7 +15784,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -15516,7 +15815,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15528,7 +15827,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15541,7 +15840,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -15599,7 +15898,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15611,7 +15910,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15624,7 +15923,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -15671,7 +15970,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15683,7 +15982,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15696,7 +15995,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -15722,7 +16021,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15734,7 +16033,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15747,7 +16046,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -15821,7 +16120,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15833,7 +16132,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15846,7 +16145,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -15907,7 +16206,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15919,7 +16218,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15932,7 +16231,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -15951,7 +16250,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15963,7 +16262,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15976,7 +16275,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -15995,7 +16294,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16007,7 +16306,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16020,7 +16319,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -16043,7 +16342,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16055,7 +16354,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16068,7 +16367,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -16107,7 +16406,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16119,7 +16418,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16132,7 +16431,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 type FlowsResponse struct {
@@ -16145,7 +16444,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16157,7 +16456,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16170,7 +16469,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -16203,7 +16502,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16215,7 +16514,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16228,7 +16527,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -16295,14 +16594,15 @@ type TraceRequest struct {
 	ByName   bool                   `protobuf:"varint,10,opt,name=by_name,json=byName,proto3" json:"by_name,omitempty"` // the task has to resolve a name first
 	// replica is the ID of a task. Then the node's proxy sends it to that task's dst_port, for a client at src.
 	Replica       string `protobuf:"bytes,11,opt,name=replica,proto3" json:"replica,omitempty"`
-	Resolve       string `protobuf:"bytes,90,opt,name=resolve,proto3" json:"resolve,omitempty"` // a name that the task looks up, instead of sending a packet
+	Resolve       string `protobuf:"bytes,90,opt,name=resolve,proto3" json:"resolve,omitempty"`                // a name that the task looks up, instead of sending a packet
+	LanTask       string `protobuf:"bytes,91,opt,name=lan_task,json=lanTask,proto3" json:"lan_task,omitempty"` // or it comes from the LAN to the task of this ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16314,7 +16614,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16327,7 +16627,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -16414,6 +16714,13 @@ func (x *TraceRequest) GetResolve() string {
 	return ""
 }
 
+func (x *TraceRequest) GetLanTask() string {
+	if x != nil {
+		return x.LanTask
+	}
+	return ""
+}
+
 type ProbeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`            // ID of the other node
@@ -16424,7 +16731,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16436,7 +16743,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16449,7 +16756,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -16475,7 +16782,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16487,7 +16794,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16500,7 +16807,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -16524,7 +16831,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16536,7 +16843,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16549,7 +16856,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -16613,7 +16920,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16625,7 +16932,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16638,7 +16945,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -16768,7 +17075,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16780,7 +17087,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16793,7 +17100,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 type TasksResponse struct {
@@ -16805,7 +17112,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16817,7 +17124,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16830,7 +17137,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -16850,7 +17157,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16862,7 +17169,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16875,7 +17182,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -16903,7 +17210,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16915,7 +17222,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16928,7 +17235,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -16980,7 +17287,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16992,7 +17299,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17005,7 +17312,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -17129,7 +17436,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17141,7 +17448,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17154,7 +17461,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -17172,7 +17479,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17184,7 +17491,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17197,7 +17504,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 type RegistryLoginRequest struct {
@@ -17209,7 +17516,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17221,7 +17528,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17234,7 +17541,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -17252,7 +17559,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17264,7 +17571,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17277,7 +17584,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 type VolumeKeepRequest struct {
@@ -17289,7 +17596,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17301,7 +17608,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17314,7 +17621,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -17332,7 +17639,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17344,7 +17651,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17357,7 +17664,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 type StatsRequest struct {
@@ -17370,7 +17677,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17382,7 +17689,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17395,7 +17702,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -17424,7 +17731,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17436,7 +17743,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17449,7 +17756,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -17489,7 +17796,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17501,7 +17808,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17514,7 +17821,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -17535,7 +17842,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17547,7 +17854,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17560,7 +17867,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -17600,7 +17907,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17612,7 +17919,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17625,7 +17932,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -17724,7 +18031,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17736,7 +18043,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17749,7 +18056,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -17774,7 +18081,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17786,7 +18093,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17799,7 +18106,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
 }
 
 type ExecResponse struct {
@@ -17816,7 +18123,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17828,7 +18135,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17841,7 +18148,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -17913,7 +18220,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17925,7 +18232,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17938,7 +18245,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -17991,7 +18298,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18003,7 +18310,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18016,7 +18323,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -18080,7 +18387,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18092,7 +18399,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18105,7 +18412,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *CopySource) GetPath() string {
@@ -18143,7 +18450,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18155,7 +18462,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18168,7 +18475,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -18243,7 +18550,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18255,7 +18562,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18268,7 +18575,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -18362,7 +18669,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18374,7 +18681,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18387,7 +18694,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *ForwardRequest) GetTask() string {
@@ -18429,7 +18736,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18441,7 +18748,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18454,7 +18761,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -18482,7 +18789,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18494,7 +18801,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18507,7 +18814,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -18539,7 +18846,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18551,7 +18858,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18564,7 +18871,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
 }
 
 type PauseRequest struct {
@@ -18577,7 +18884,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18589,7 +18896,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18602,7 +18909,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -18627,7 +18934,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18639,7 +18946,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18652,7 +18959,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
 }
 
 type LimitRequest struct {
@@ -18665,7 +18972,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18677,7 +18984,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18690,7 +18997,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -18715,7 +19022,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18727,7 +19034,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18740,7 +19047,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
 }
 
 type ChangesRequest struct {
@@ -18752,7 +19059,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18764,7 +19071,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18777,7 +19084,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -18796,7 +19103,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18808,7 +19115,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18821,7 +19128,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -18840,7 +19147,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18852,7 +19159,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18865,7 +19172,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -18884,7 +19191,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18896,7 +19203,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18909,7 +19216,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -18933,7 +19240,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18945,7 +19252,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18958,7 +19265,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -19012,7 +19319,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19024,7 +19331,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19037,7 +19344,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -19057,7 +19364,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19069,7 +19376,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19082,7 +19389,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -19108,7 +19415,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19120,7 +19427,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19133,7 +19440,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -19152,7 +19459,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19164,7 +19471,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19177,7 +19484,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -19196,7 +19503,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19208,7 +19515,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19221,7 +19528,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -19239,7 +19546,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19251,7 +19558,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19264,7 +19571,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
 }
 
 type SaveSnapshotResponse struct {
@@ -19276,7 +19583,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19288,7 +19595,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19301,7 +19608,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -19328,7 +19635,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19340,7 +19647,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19353,7 +19660,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *Image) GetName() string {
@@ -19427,7 +19734,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19439,7 +19746,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19452,7 +19759,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
 }
 
 type ImageListResponse struct {
@@ -19465,7 +19772,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19477,7 +19784,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19490,7 +19797,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -19518,7 +19825,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19530,7 +19837,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19543,7 +19850,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -19580,7 +19887,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19592,7 +19899,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19605,7 +19912,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -19656,7 +19963,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19668,7 +19975,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19681,7 +19988,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -19722,7 +20029,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19734,7 +20041,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19747,7 +20054,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -19775,7 +20082,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19787,7 +20094,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19800,7 +20107,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -19834,7 +20141,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19846,7 +20153,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19859,7 +20166,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -19890,7 +20197,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19902,7 +20209,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19915,7 +20222,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -19957,7 +20264,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19969,7 +20276,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19982,7 +20289,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -20016,7 +20323,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20028,7 +20335,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20041,7 +20348,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -20070,7 +20377,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20082,7 +20389,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20095,7 +20402,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -20135,7 +20442,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20147,7 +20454,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20160,7 +20467,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -20180,7 +20487,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20192,7 +20499,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20205,7 +20512,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -20232,7 +20539,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20244,7 +20551,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20257,7 +20564,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -20283,7 +20590,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20295,7 +20602,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20308,7 +20615,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -20329,7 +20636,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20341,7 +20648,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20354,7 +20661,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -20379,7 +20686,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20391,7 +20698,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20404,7 +20711,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
 }
 
 type ImageSaveRequest struct {
@@ -20416,7 +20723,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20428,7 +20735,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20441,7 +20748,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -20460,7 +20767,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20472,7 +20779,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20485,7 +20792,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -20507,7 +20814,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20519,7 +20826,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20532,7 +20839,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -20576,7 +20883,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20588,7 +20895,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20601,7 +20908,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -20650,7 +20957,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20662,7 +20969,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20675,7 +20982,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -20717,7 +21024,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20729,7 +21036,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20742,7 +21049,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
 }
 
 func (x *Volume) GetName() string {
@@ -20825,7 +21132,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20837,7 +21144,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20850,7 +21157,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
 }
 
 func (x *VolumeListRequest) GetNeeds() bool {
@@ -20880,7 +21187,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20892,7 +21199,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20905,7 +21212,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -20955,7 +21262,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20967,7 +21274,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20980,7 +21287,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -21020,7 +21327,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21032,7 +21339,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21045,7 +21352,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -21065,7 +21372,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21077,7 +21384,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21090,7 +21397,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -21115,7 +21422,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21127,7 +21434,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21140,7 +21447,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
 }
 
 type VolumeExportRequest struct {
@@ -21153,7 +21460,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21165,7 +21472,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21178,7 +21485,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -21207,7 +21514,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21219,7 +21526,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21232,7 +21539,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -21273,7 +21580,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21285,7 +21592,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21298,7 +21605,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -21323,7 +21630,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21335,7 +21642,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21348,7 +21655,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
 }
 
 type VolumeReadRequest struct {
@@ -21364,7 +21671,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21376,7 +21683,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21389,7 +21696,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -21437,7 +21744,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21449,7 +21756,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21462,7 +21769,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -21491,7 +21798,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21503,7 +21810,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21516,7 +21823,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -21550,7 +21857,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21562,7 +21869,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21575,7 +21882,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -21593,7 +21900,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21605,7 +21912,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21618,7 +21925,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
 }
 
 type InfoRequest struct {
@@ -21629,7 +21936,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21641,7 +21948,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21654,7 +21961,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
 }
 
 type InfoResponse struct {
@@ -21694,7 +22001,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21706,7 +22013,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21719,7 +22026,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -21932,7 +22239,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21944,7 +22251,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21957,7 +22264,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
 }
 
 func (x *Machine) GetSystem() string {
@@ -22016,7 +22323,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22028,7 +22335,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22041,7 +22348,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -22136,7 +22443,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22148,7 +22455,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22161,7 +22468,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -22231,7 +22538,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22243,7 +22550,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22256,7 +22563,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -22332,7 +22639,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22344,7 +22651,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22357,7 +22664,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -22383,7 +22690,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22395,7 +22702,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22408,7 +22715,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -22426,7 +22733,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22438,7 +22745,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22451,7 +22758,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
 }
 
 type DoctorRequest struct {
@@ -22462,7 +22769,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22474,7 +22781,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22487,7 +22794,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
 }
 
 type DoctorResponse struct {
@@ -22500,7 +22807,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22512,7 +22819,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22525,7 +22832,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -22542,6 +22849,112 @@ func (x *DoctorResponse) GetObjects() []*DoctorResponse_Object {
 	return nil
 }
 
+// Device has a link, and can be the parent of a network.
+type LANReport_Device struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Subnets       []string               `protobuf:"bytes,2,rep,name=subnets,proto3" json:"subnets,omitempty"` // of its addresses
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LANReport_Device) Reset() {
+	*x = LANReport_Device{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LANReport_Device) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LANReport_Device) ProtoMessage() {}
+
+func (x *LANReport_Device) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LANReport_Device.ProtoReflect.Descriptor instead.
+func (*LANReport_Device) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{4, 0}
+}
+
+func (x *LANReport_Device) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LANReport_Device) GetSubnets() []string {
+	if x != nil {
+		return x.Subnets
+	}
+	return nil
+}
+
+// Taken is an address of a task for which another machine answers.
+type LANReport_Taken struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"` // ID
+	Addr          string                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LANReport_Taken) Reset() {
+	*x = LANReport_Taken{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LANReport_Taken) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LANReport_Taken) ProtoMessage() {}
+
+func (x *LANReport_Taken) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LANReport_Taken.ProtoReflect.Descriptor instead.
+func (*LANReport_Taken) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{4, 1}
+}
+
+func (x *LANReport_Taken) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *LANReport_Taken) GetAddr() string {
+	if x != nil {
+		return x.Addr
+	}
+	return ""
+}
+
 type ProxyCertificatesResponse_Host struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -22554,7 +22967,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22566,7 +22979,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22579,7 +22992,7 @@ func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyCertificatesResponse_Host.ProtoReflect.Descriptor instead.
 func (*ProxyCertificatesResponse_Host) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{34, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{38, 0}
 }
 
 func (x *ProxyCertificatesResponse_Host) GetName() string {
@@ -22621,7 +23034,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22633,7 +23046,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22646,7 +23059,7 @@ func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message 
 
 // Deprecated: Use ProxyChallengesResponse_Challenge.ProtoReflect.Descriptor instead.
 func (*ProxyChallengesResponse_Challenge) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{36, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{40, 0}
 }
 
 func (x *ProxyChallengesResponse_Challenge) GetHost() string {
@@ -22680,7 +23093,7 @@ type NameScope_Private struct {
 
 func (x *NameScope_Private) Reset() {
 	*x = NameScope_Private{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22692,7 +23105,7 @@ func (x *NameScope_Private) String() string {
 func (*NameScope_Private) ProtoMessage() {}
 
 func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22705,7 +23118,7 @@ func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameScope_Private.ProtoReflect.Descriptor instead.
 func (*NameScope_Private) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49, 0}
 }
 
 func (x *NameScope_Private) GetNetwork() string {
@@ -22732,7 +23145,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22744,7 +23157,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22757,7 +23170,7 @@ func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus_Obstacle.ProtoReflect.Descriptor instead.
 func (*AddressStatus_Obstacle) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107, 0}
 }
 
 func (x *AddressStatus_Obstacle) GetNode() string {
@@ -22786,7 +23199,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22798,7 +23211,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22811,7 +23224,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -22854,7 +23267,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22866,7 +23279,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22879,7 +23292,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -22920,7 +23333,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22932,7 +23345,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22945,7 +23358,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202, 0}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -22973,7 +23386,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22985,7 +23398,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22998,7 +23411,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201, 4}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205, 4}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -23039,7 +23452,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23051,7 +23464,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23064,7 +23477,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -23136,7 +23549,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23148,7 +23561,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23161,7 +23574,7 @@ func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Queued.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Queued) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221, 0}
 }
 
 func (x *ListVolumesResponse_Queued) GetService() string {
@@ -23208,7 +23621,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23220,7 +23633,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23233,7 +23646,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221, 1}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -23285,7 +23698,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23297,7 +23710,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23310,7 +23723,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -23359,7 +23772,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23371,7 +23784,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23384,7 +23797,7 @@ func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Guard.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Guard) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225, 0}
 }
 
 func (x *SyncVolumesResponse_Guard) GetName() string {
@@ -23414,7 +23827,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23426,7 +23839,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23439,7 +23852,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225, 1}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -23485,7 +23898,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23497,7 +23910,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23510,7 +23923,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -23577,7 +23990,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23589,7 +24002,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23602,7 +24015,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -23654,7 +24067,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23666,7 +24079,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23679,7 +24092,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -23736,7 +24149,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23748,7 +24161,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23761,7 +24174,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -23822,7 +24235,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23834,7 +24247,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23847,7 +24260,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -24011,7 +24424,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24023,7 +24436,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24036,7 +24449,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -24080,7 +24493,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24092,7 +24505,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24105,7 +24518,7 @@ func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Machine.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250, 2}
 }
 
 func (x *StatsResponse_Machine) GetCpus() uint32 {
@@ -24154,7 +24567,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24166,7 +24579,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24179,7 +24592,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -24216,7 +24629,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24228,7 +24641,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24241,7 +24654,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -24302,7 +24715,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24314,7 +24727,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24327,7 +24740,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -24445,7 +24858,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24457,7 +24870,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24470,7 +24883,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -24502,7 +24915,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24514,7 +24927,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24527,7 +24940,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -24589,7 +25002,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24601,7 +25014,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24614,7 +25027,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -24645,7 +25058,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24657,7 +25070,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24670,7 +25083,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -24730,7 +25143,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24742,7 +25155,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24755,7 +25168,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -24811,7 +25224,7 @@ var File_shoal_v1_shoal_proto protoreflect.FileDescriptor
 
 const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
-	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\xe8\x06\n" +
+	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\x8e\t\n" +
 	"\aNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -24833,7 +25246,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\tencrypted\x18\x14 \x01(\bR\tencrypted\x12\"\n" +
 	"\funattachable\x18\x15 \x01(\bR\funattachable\x12;\n" +
 	"\breserved\x18\x16 \x03(\v2\x1f.shoal.v1.Network.ReservedEntryR\breserved\x12E\n" +
-	"\fipam_options\x18\x17 \x03(\v2\".shoal.v1.Network.IpamOptionsEntryR\vipamOptions\x1a9\n" +
+	"\fipam_options\x18\x17 \x03(\v2\".shoal.v1.Network.IpamOptionsEntryR\vipamOptions\x128\n" +
+	"\aconfigs\x18\x18 \x03(\v2\x1e.shoal.v1.Network.ConfigsEntryR\aconfigs\x12\x1f\n" +
+	"\vconfig_from\x18\x19 \x01(\tR\n" +
+	"configFrom\x128\n" +
+	"\aparents\x18\x1a \x03(\v2\x1e.shoal.v1.Network.ParentsEntryR\aparents\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -24845,7 +25262,40 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
 	"\x10IpamOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"[\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aS\n" +
+	"\fConfigsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.shoal.v1.NetworkConfigR\x05value:\x028\x01\x1a:\n" +
+	"\fParentsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xde\x02\n" +
+	"\rNetworkConfig\x12\x18\n" +
+	"\asubnets\x18\x01 \x03(\tR\asubnets\x12\x1a\n" +
+	"\bgateways\x18\x02 \x03(\tR\bgateways\x12\x1b\n" +
+	"\tip_ranges\x18\x03 \x03(\tR\bipRanges\x12A\n" +
+	"\breserved\x18\x04 \x03(\v2%.shoal.v1.NetworkConfig.ReservedEntryR\breserved\x12>\n" +
+	"\aoptions\x18\x05 \x03(\v2$.shoal.v1.NetworkConfig.OptionsEntryR\aoptions\x1a;\n" +
+	"\rReservedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
+	"\fOptionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"}\n" +
+	"\x17ConfigureNetworkRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x126\n" +
+	"\x06create\x18\x02 \x01(\v2\x1e.shoal.v1.CreateNetworkRequestR\x06create\x12\x16\n" +
+	"\x06remove\x18\x03 \x01(\tR\x06remove\"*\n" +
+	"\x18ConfigureNetworkResponse\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xdb\x01\n" +
+	"\tLANReport\x124\n" +
+	"\adevices\x18\x01 \x03(\v2\x1a.shoal.v1.LANReport.DeviceR\adevices\x12/\n" +
+	"\x05taken\x18\x02 \x03(\v2\x19.shoal.v1.LANReport.TakenR\x05taken\x1a6\n" +
+	"\x06Device\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\asubnets\x18\x02 \x03(\tR\asubnets\x1a/\n" +
+	"\x05Taken\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\x12\x12\n" +
+	"\x04addr\x18\x02 \x01(\tR\x04addr\"[\n" +
 	"\rEncryptionKey\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -25074,11 +25524,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x10stable_addresses\x18d \x01(\tR\x0fstableAddresses\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"O\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +
 	"\tSlotAddrs\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\x05R\x04slot\x12\x18\n" +
 	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x14\n" +
-	"\x05addrs\x18\x03 \x03(\tR\x05addrs\"\xbf\x01\n" +
+	"\x05addrs\x18\x03 \x03(\tR\x05addrs\x12\x12\n" +
+	"\x04used\x18\x04 \x01(\bR\x04used\"\xbf\x01\n" +
 	"\x05Route\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
@@ -25619,7 +26070,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bservices\x18\x01 \x03(\v2\x11.shoal.v1.ServiceR\bservices\x12$\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x0e.shoal.v1.TaskR\x05tasks\x12-\n" +
 	"\bnetworks\x18\x03 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\x12(\n" +
-	"\x05nodes\x18\x04 \x03(\v2\x12.shoal.v1.NodeInfoR\x05nodes\"\xd4\x06\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x12.shoal.v1.NodeInfoR\x05nodes\"\x96\a\n" +
 	"\x14CreateNetworkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06driver\x18\x02 \x01(\tR\x06driver\x12B\n" +
@@ -25637,7 +26088,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\funattachable\x18\r \x01(\bR\funattachable\x12H\n" +
 	"\breserved\x18\x0e \x03(\v2,.shoal.v1.CreateNetworkRequest.ReservedEntryR\breserved\x12\x12\n" +
 	"\x04ipv6\x18\x0f \x01(\bR\x04ipv6\x12R\n" +
-	"\fipam_options\x18\x10 \x03(\v2/.shoal.v1.CreateNetworkRequest.IpamOptionsEntryR\vipamOptions\x1a9\n" +
+	"\fipam_options\x18\x10 \x03(\v2/.shoal.v1.CreateNetworkRequest.IpamOptionsEntryR\vipamOptions\x12\x1f\n" +
+	"\vconfig_only\x18\x11 \x01(\bR\n" +
+	"configOnly\x12\x1f\n" +
+	"\vconfig_from\x18\x12 \x01(\tR\n" +
+	"configFrom\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -25655,9 +26110,10 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x13ListNetworksRequest\x12\x12\n" +
 	"\x04refs\x18\x01 \x03(\tR\x04refs\"E\n" +
 	"\x14ListNetworksResponse\x12-\n" +
-	"\bnetworks\x18\x01 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\"(\n" +
+	"\bnetworks\x18\x01 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\"<\n" +
 	"\x14RemoveNetworkRequest\x12\x10\n" +
-	"\x03ref\x18\x01 \x01(\tR\x03ref\"\x17\n" +
+	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\"\x17\n" +
 	"\x15RemoveNetworkResponse\"\xd6\x03\n" +
 	"\aAddress\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -26074,7 +26530,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xce\x0e\n" +
+	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xf5\x0e\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
 	"\x05tasks\x18\x02 \x03(\v2\".shoal.v1.ReportRequest.TasksEntryR\x05tasks\x12\x1d\n" +
@@ -26117,7 +26573,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06images\x18\x18 \x03(\v2\x13.shoal.v1.HeldImageR\x06images\x12A\n" +
 	"\bfindings\x18< \x03(\v2%.shoal.v1.ReportRequest.FindingsEntryR\bfindings\x12N\n" +
 	"\rcanary_counts\x18_ \x03(\v2).shoal.v1.ReportRequest.CanaryCountsEntryR\fcanaryCounts\x12%\n" +
-	"\x0evolume_plugins\x18= \x03(\tR\rvolumePlugins\x124\n" +
+	"\x0evolume_plugins\x18= \x03(\tR\rvolumePlugins\x12%\n" +
+	"\x03lan\x18y \x01(\v2\x13.shoal.v1.LANReportR\x03lan\x124\n" +
 	"\taddresses\x18F \x03(\v2\x16.shoal.v1.AddressStateR\taddresses\x12\x1f\n" +
 	"\vlisten_addr\x18G \x01(\tR\n" +
 	"listenAddr\x12$\n" +
@@ -26336,7 +26793,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04port\x18\x04 \x01(\rR\x04port\x12\x1a\n" +
 	"\bprotocol\x18\x05 \x01(\tR\bprotocol\x12 \n" +
 	"\vconnections\x18\x06 \x01(\x04R\vconnections\x12\x18\n" +
-	"\arefused\x18\a \x01(\x04R\arefused\"\xc2\x02\n" +
+	"\arefused\x18\a \x01(\x04R\arefused\"\xdd\x02\n" +
 	"\fTraceRequest\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12-\n" +
 	"\x06tunnel\x18\x02 \x01(\v2\x15.shoal.v1.TraceTunnelR\x06tunnel\x12\x18\n" +
@@ -26350,7 +26807,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\aby_name\x18\n" +
 	" \x01(\bR\x06byName\x12\x18\n" +
 	"\areplica\x18\v \x01(\tR\areplica\x12\x18\n" +
-	"\aresolve\x18Z \x01(\tR\aresolve\"@\n" +
+	"\aresolve\x18Z \x01(\tR\aresolve\x12\x19\n" +
+	"\blan_task\x18[ \x01(\tR\alanTask\"@\n" +
 	"\fProbeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1c\n" +
 	"\tencrypted\x18\x02 \x01(\bR\tencrypted\"<\n" +
@@ -26913,7 +27371,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02op\x18\x04 \x01(\tR\x02op\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x14\n" +
-	"\x05tries\x18\a \x01(\x05R\x05tries2\xb80\n" +
+	"\x05tries\x18\a \x01(\x05R\x05tries2\x931\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -27009,7 +27467,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vSyncVolumes\x12\x1c.shoal.v1.SyncVolumesRequest\x1a\x1d.shoal.v1.SyncVolumesResponse\x12S\n" +
 	"\x0eListAttachable\x12\x1f.shoal.v1.ListAttachableRequest\x1a .shoal.v1.ListAttachableResponse\x12M\n" +
 	"\fListAttached\x12\x1d.shoal.v1.ListAttachedRequest\x1a\x1e.shoal.v1.ListAttachedResponse\x12S\n" +
-	"\x0eChangeAttached\x12\x1f.shoal.v1.ChangeAttachedRequest\x1a .shoal.v1.ChangeAttachedResponse\x12M\n" +
+	"\x0eChangeAttached\x12\x1f.shoal.v1.ChangeAttachedRequest\x1a .shoal.v1.ChangeAttachedResponse\x12Y\n" +
+	"\x10ConfigureNetwork\x12!.shoal.v1.ConfigureNetworkRequest\x1a\".shoal.v1.ConfigureNetworkResponse\x12M\n" +
 	"\fOfferAddress\x12\x1d.shoal.v1.OfferAddressRequest\x1a\x1e.shoal.v1.OfferAddressResponse\x12P\n" +
 	"\rChangeOwnTask\x12\x1e.shoal.v1.ChangeOwnTaskRequest\x1a\x1f.shoal.v1.ChangeOwnTaskResponse2\xe3\x17\n" +
 	"\x04Node\x12D\n" +
@@ -27087,966 +27546,987 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 396)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 406)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
-	(*EncryptionKey)(nil),                     // 2: shoal.v1.EncryptionKey
-	(*RotateEncryptionRequest)(nil),           // 3: shoal.v1.RotateEncryptionRequest
-	(*RotateEncryptionResponse)(nil),          // 4: shoal.v1.RotateEncryptionResponse
-	(*Encryption)(nil),                        // 5: shoal.v1.Encryption
-	(*NetworkAttachment)(nil),                 // 6: shoal.v1.NetworkAttachment
-	(*Owner)(nil),                             // 7: shoal.v1.Owner
-	(*TaskSpec)(nil),                          // 8: shoal.v1.TaskSpec
-	(*LogConfig)(nil),                         // 9: shoal.v1.LogConfig
-	(*BlobRef)(nil),                           // 10: shoal.v1.BlobRef
-	(*Blob)(nil),                              // 11: shoal.v1.Blob
-	(*Resources)(nil),                         // 12: shoal.v1.Resources
-	(*Container)(nil),                         // 13: shoal.v1.Container
-	(*Mount)(nil),                             // 14: shoal.v1.Mount
-	(*HealthCheck)(nil),                       // 15: shoal.v1.HealthCheck
-	(*Port)(nil),                              // 16: shoal.v1.Port
-	(*ServiceSpec)(nil),                       // 17: shoal.v1.ServiceSpec
-	(*SlotAddrs)(nil),                         // 18: shoal.v1.SlotAddrs
-	(*Route)(nil),                             // 19: shoal.v1.Route
-	(*Proxy)(nil),                             // 20: shoal.v1.Proxy
-	(*Issuer)(nil),                            // 21: shoal.v1.Issuer
-	(*RouteInfo)(nil),                         // 22: shoal.v1.RouteInfo
-	(*CertificateInfo)(nil),                   // 23: shoal.v1.CertificateInfo
-	(*ListRoutesRequest)(nil),                 // 24: shoal.v1.ListRoutesRequest
-	(*ListRoutesResponse)(nil),                // 25: shoal.v1.ListRoutesResponse
-	(*RenewRouteRequest)(nil),                 // 26: shoal.v1.RenewRouteRequest
-	(*RenewRouteResponse)(nil),                // 27: shoal.v1.RenewRouteResponse
-	(*ShowProxyRequest)(nil),                  // 28: shoal.v1.ShowProxyRequest
-	(*ShowProxyResponse)(nil),                 // 29: shoal.v1.ShowProxyResponse
-	(*UpdateProxyRequest)(nil),                // 30: shoal.v1.UpdateProxyRequest
-	(*UpdateProxyResponse)(nil),               // 31: shoal.v1.UpdateProxyResponse
-	(*ShowRouteCARequest)(nil),                // 32: shoal.v1.ShowRouteCARequest
-	(*ShowRouteCAResponse)(nil),               // 33: shoal.v1.ShowRouteCAResponse
-	(*ProxyCertificatesRequest)(nil),          // 34: shoal.v1.ProxyCertificatesRequest
-	(*ProxyCertificatesResponse)(nil),         // 35: shoal.v1.ProxyCertificatesResponse
-	(*ProxyChallengesRequest)(nil),            // 36: shoal.v1.ProxyChallengesRequest
-	(*ProxyChallengesResponse)(nil),           // 37: shoal.v1.ProxyChallengesResponse
-	(*Balance)(nil),                           // 38: shoal.v1.Balance
-	(*UpdateConfig)(nil),                      // 39: shoal.v1.UpdateConfig
-	(*Canary)(nil),                            // 40: shoal.v1.Canary
-	(*CanaryCounts)(nil),                      // 41: shoal.v1.CanaryCounts
-	(*CanaryRequest)(nil),                     // 42: shoal.v1.CanaryRequest
-	(*UpdateStatus)(nil),                      // 43: shoal.v1.UpdateStatus
-	(*VIPs)(nil),                              // 44: shoal.v1.VIPs
-	(*Service)(nil),                           // 45: shoal.v1.Service
-	(*NameScope)(nil),                         // 46: shoal.v1.NameScope
-	(*Cause)(nil),                             // 47: shoal.v1.Cause
-	(*Finding)(nil),                           // 48: shoal.v1.Finding
-	(*NodeFault)(nil),                         // 49: shoal.v1.NodeFault
-	(*Attachment)(nil),                        // 50: shoal.v1.Attachment
-	(*TaskStatus)(nil),                        // 51: shoal.v1.TaskStatus
-	(*Stopping)(nil),                          // 52: shoal.v1.Stopping
-	(*Task)(nil),                              // 53: shoal.v1.Task
-	(*CutOff)(nil),                            // 54: shoal.v1.CutOff
-	(*NodeInfo)(nil),                          // 55: shoal.v1.NodeInfo
-	(*Cluster)(nil),                           // 56: shoal.v1.Cluster
-	(*ClusterSettings)(nil),                   // 57: shoal.v1.ClusterSettings
-	(*ShowClusterRequest)(nil),                // 58: shoal.v1.ShowClusterRequest
-	(*ShowClusterResponse)(nil),               // 59: shoal.v1.ShowClusterResponse
-	(*SetAutolockRequest)(nil),                // 60: shoal.v1.SetAutolockRequest
-	(*SetAutolockResponse)(nil),               // 61: shoal.v1.SetAutolockResponse
-	(*UpdateClusterRequest)(nil),              // 62: shoal.v1.UpdateClusterRequest
-	(*UpdateClusterResponse)(nil),             // 63: shoal.v1.UpdateClusterResponse
-	(*ChangeOwnTaskRequest)(nil),              // 64: shoal.v1.ChangeOwnTaskRequest
-	(*ChangeOwnTaskResponse)(nil),             // 65: shoal.v1.ChangeOwnTaskResponse
-	(*User)(nil),                              // 66: shoal.v1.User
-	(*CredentialRequest)(nil),                 // 67: shoal.v1.CredentialRequest
-	(*UserKey)(nil),                           // 68: shoal.v1.UserKey
-	(*CreateUserRequest)(nil),                 // 69: shoal.v1.CreateUserRequest
-	(*CreateUserResponse)(nil),                // 70: shoal.v1.CreateUserResponse
-	(*UpdateUserRequest)(nil),                 // 71: shoal.v1.UpdateUserRequest
-	(*UpdateUserResponse)(nil),                // 72: shoal.v1.UpdateUserResponse
-	(*ListUsersRequest)(nil),                  // 73: shoal.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),                 // 74: shoal.v1.ListUsersResponse
-	(*RemoveUserRequest)(nil),                 // 75: shoal.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),                // 76: shoal.v1.RemoveUserResponse
-	(*AcceptInvitationRequest)(nil),           // 77: shoal.v1.AcceptInvitationRequest
-	(*RenewLoginRequest)(nil),                 // 78: shoal.v1.RenewLoginRequest
-	(*Login)(nil),                             // 79: shoal.v1.Login
-	(*ShowLoginRequest)(nil),                  // 80: shoal.v1.ShowLoginRequest
-	(*ShowLoginResponse)(nil),                 // 81: shoal.v1.ShowLoginResponse
-	(*ShowPageTokenRequest)(nil),              // 82: shoal.v1.ShowPageTokenRequest
-	(*ShowPageTokenResponse)(nil),             // 83: shoal.v1.ShowPageTokenResponse
-	(*CheckPageTokenRequest)(nil),             // 84: shoal.v1.CheckPageTokenRequest
-	(*CheckPageTokenResponse)(nil),            // 85: shoal.v1.CheckPageTokenResponse
-	(*Actor)(nil),                             // 86: shoal.v1.Actor
-	(*AuditEntry)(nil),                        // 87: shoal.v1.AuditEntry
-	(*ListAuditRequest)(nil),                  // 88: shoal.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),                 // 89: shoal.v1.ListAuditResponse
-	(*RecordAuditRequest)(nil),                // 90: shoal.v1.RecordAuditRequest
-	(*RecordAuditResponse)(nil),               // 91: shoal.v1.RecordAuditResponse
-	(*AuthorizeRequest)(nil),                  // 92: shoal.v1.AuthorizeRequest
-	(*AuthorizeResponse)(nil),                 // 93: shoal.v1.AuthorizeResponse
-	(*ImageRights)(nil),                       // 94: shoal.v1.ImageRights
-	(*ReadViewRequest)(nil),                   // 95: shoal.v1.ReadViewRequest
-	(*ReadViewResponse)(nil),                  // 96: shoal.v1.ReadViewResponse
-	(*CreateNetworkRequest)(nil),              // 97: shoal.v1.CreateNetworkRequest
-	(*CreateNetworkResponse)(nil),             // 98: shoal.v1.CreateNetworkResponse
-	(*ListNetworksRequest)(nil),               // 99: shoal.v1.ListNetworksRequest
-	(*ListNetworksResponse)(nil),              // 100: shoal.v1.ListNetworksResponse
-	(*RemoveNetworkRequest)(nil),              // 101: shoal.v1.RemoveNetworkRequest
-	(*RemoveNetworkResponse)(nil),             // 102: shoal.v1.RemoveNetworkResponse
-	(*Address)(nil),                           // 103: shoal.v1.Address
-	(*AddressStatus)(nil),                     // 104: shoal.v1.AddressStatus
-	(*AddressState)(nil),                      // 105: shoal.v1.AddressState
-	(*CreateAddressRequest)(nil),              // 106: shoal.v1.CreateAddressRequest
-	(*CreateAddressResponse)(nil),             // 107: shoal.v1.CreateAddressResponse
-	(*UpdateAddressRequest)(nil),              // 108: shoal.v1.UpdateAddressRequest
-	(*UpdateAddressResponse)(nil),             // 109: shoal.v1.UpdateAddressResponse
-	(*MoveAddressRequest)(nil),                // 110: shoal.v1.MoveAddressRequest
-	(*MoveAddressResponse)(nil),               // 111: shoal.v1.MoveAddressResponse
-	(*ListAddressesRequest)(nil),              // 112: shoal.v1.ListAddressesRequest
-	(*ListAddressesResponse)(nil),             // 113: shoal.v1.ListAddressesResponse
-	(*RemoveAddressRequest)(nil),              // 114: shoal.v1.RemoveAddressRequest
-	(*RemoveAddressResponse)(nil),             // 115: shoal.v1.RemoveAddressResponse
-	(*ConnectNetworkRequest)(nil),             // 116: shoal.v1.ConnectNetworkRequest
-	(*ConnectNetworkResponse)(nil),            // 117: shoal.v1.ConnectNetworkResponse
-	(*DisconnectNetworkRequest)(nil),          // 118: shoal.v1.DisconnectNetworkRequest
-	(*DisconnectNetworkResponse)(nil),         // 119: shoal.v1.DisconnectNetworkResponse
-	(*WatchRequest)(nil),                      // 120: shoal.v1.WatchRequest
-	(*WatchResponse)(nil),                     // 121: shoal.v1.WatchResponse
-	(*EventsRequest)(nil),                     // 122: shoal.v1.EventsRequest
-	(*Event)(nil),                             // 123: shoal.v1.Event
-	(*CreateServiceRequest)(nil),              // 124: shoal.v1.CreateServiceRequest
-	(*CreateServiceResponse)(nil),             // 125: shoal.v1.CreateServiceResponse
-	(*UpdateServiceRequest)(nil),              // 126: shoal.v1.UpdateServiceRequest
-	(*UpdateServiceResponse)(nil),             // 127: shoal.v1.UpdateServiceResponse
-	(*ListServicesRequest)(nil),               // 128: shoal.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),              // 129: shoal.v1.ListServicesResponse
-	(*RemoveServiceRequest)(nil),              // 130: shoal.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),             // 131: shoal.v1.RemoveServiceResponse
-	(*CreateTaskRequest)(nil),                 // 132: shoal.v1.CreateTaskRequest
-	(*CreateTaskResponse)(nil),                // 133: shoal.v1.CreateTaskResponse
-	(*ListTasksRequest)(nil),                  // 134: shoal.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),                 // 135: shoal.v1.ListTasksResponse
-	(*StopTaskRequest)(nil),                   // 136: shoal.v1.StopTaskRequest
-	(*StopTaskResponse)(nil),                  // 137: shoal.v1.StopTaskResponse
-	(*StartTaskRequest)(nil),                  // 138: shoal.v1.StartTaskRequest
-	(*StartTaskResponse)(nil),                 // 139: shoal.v1.StartTaskResponse
-	(*RenameTaskRequest)(nil),                 // 140: shoal.v1.RenameTaskRequest
-	(*RenameTaskResponse)(nil),                // 141: shoal.v1.RenameTaskResponse
-	(*UpdateTaskRequest)(nil),                 // 142: shoal.v1.UpdateTaskRequest
-	(*ListAttachableRequest)(nil),             // 143: shoal.v1.ListAttachableRequest
-	(*ListAttachableResponse)(nil),            // 144: shoal.v1.ListAttachableResponse
-	(*ListAttachedRequest)(nil),               // 145: shoal.v1.ListAttachedRequest
-	(*ListAttachedResponse)(nil),              // 146: shoal.v1.ListAttachedResponse
-	(*ChangeAttachedRequest)(nil),             // 147: shoal.v1.ChangeAttachedRequest
-	(*ChangeAttachedResponse)(nil),            // 148: shoal.v1.ChangeAttachedResponse
-	(*OfferAddressRequest)(nil),               // 149: shoal.v1.OfferAddressRequest
-	(*OfferAddressResponse)(nil),              // 150: shoal.v1.OfferAddressResponse
-	(*Attached)(nil),                          // 151: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),                // 152: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),                  // 153: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),                 // 154: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),                 // 155: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),                // 156: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),                 // 157: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),                // 158: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),                   // 159: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),                  // 160: shoal.v1.JoinNodeResponse
-	(*AdoptRequest)(nil),                      // 161: shoal.v1.AdoptRequest
-	(*AdoptResponse)(nil),                     // 162: shoal.v1.AdoptResponse
-	(*Certificate)(nil),                       // 163: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),           // 164: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),          // 165: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                              // 166: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),                  // 167: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),                 // 168: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),                  // 169: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),                 // 170: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),                // 171: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),               // 172: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),                     // 173: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),                    // 174: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),                  // 175: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),                 // 176: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),                   // 177: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),                  // 178: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),               // 179: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),              // 180: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),                 // 181: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),                // 182: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),                 // 183: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),                // 184: shoal.v1.UpdateBlobResponse
-	(*ReplaceBlobRequest)(nil),                // 185: shoal.v1.ReplaceBlobRequest
-	(*ReplaceBlobResponse)(nil),               // 186: shoal.v1.ReplaceBlobResponse
-	(*ListBlobsRequest)(nil),                  // 187: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),                 // 188: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),                 // 189: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),                // 190: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),                  // 191: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),                 // 192: shoal.v1.TaskBlobsResponse
-	(*RenewLeasesRequest)(nil),                // 193: shoal.v1.RenewLeasesRequest
-	(*RenewLeasesResponse)(nil),               // 194: shoal.v1.RenewLeasesResponse
-	(*Change)(nil),                            // 195: shoal.v1.Change
-	(*CheckChangesRequest)(nil),               // 196: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),              // 197: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),                // 198: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),               // 199: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                             // 200: shoal.v1.Trust
-	(*GossipKey)(nil),                         // 201: shoal.v1.GossipKey
-	(*ReportRequest)(nil),                     // 202: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                         // 203: shoal.v1.HeldImage
-	(*ReportResponse)(nil),                    // 204: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),             // 205: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),            // 206: shoal.v1.CheckEndpointsResponse
-	(*ImageNeed)(nil),                         // 207: shoal.v1.ImageNeed
-	(*CheckImagesRequest)(nil),                // 208: shoal.v1.CheckImagesRequest
-	(*CheckImagesResponse)(nil),               // 209: shoal.v1.CheckImagesResponse
-	(*ListImageNeedsRequest)(nil),             // 210: shoal.v1.ListImageNeedsRequest
-	(*ListImageNeedsResponse)(nil),            // 211: shoal.v1.ListImageNeedsResponse
-	(*FindImageRequest)(nil),                  // 212: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),                 // 213: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                        // 214: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                        // 215: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),                     // 216: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),                // 217: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),               // 218: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),                 // 219: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),                // 220: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),                // 221: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),               // 222: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),                   // 223: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),                  // 224: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),                 // 225: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),                // 226: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                      // 227: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),                     // 228: shoal.v1.FlowsResponse
-	(*Flow)(nil),                              // 229: shoal.v1.Flow
-	(*TraceRequest)(nil),                      // 230: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                      // 231: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),                     // 232: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                       // 233: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),                     // 234: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                      // 235: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),                     // 236: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),                 // 237: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),                // 238: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                         // 239: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),                // 240: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),               // 241: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),              // 242: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),             // 243: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),                 // 244: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),                // 245: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                      // 246: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),                     // 247: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),                     // 248: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),                    // 249: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                       // 250: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),                     // 251: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),                    // 252: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                      // 253: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                       // 254: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                      // 255: shoal.v1.LogsResponse
-	(*CopySource)(nil),                        // 256: shoal.v1.CopySource
-	(*CopyRequest)(nil),                       // 257: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                      // 258: shoal.v1.CopyResponse
-	(*ForwardRequest)(nil),                    // 259: shoal.v1.ForwardRequest
-	(*ForwardResponse)(nil),                   // 260: shoal.v1.ForwardResponse
-	(*KillRequest)(nil),                       // 261: shoal.v1.KillRequest
-	(*KillResponse)(nil),                      // 262: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                      // 263: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),                     // 264: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                      // 265: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),                     // 266: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),                    // 267: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),                   // 268: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),                     // 269: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),                    // 270: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),                     // 271: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),                    // 272: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                        // 273: shoal.v1.TopRequest
-	(*TopResponse)(nil),                       // 274: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                       // 275: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                      // 276: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),               // 277: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),              // 278: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                             // 279: shoal.v1.Image
-	(*ImageListRequest)(nil),                  // 280: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),                 // 281: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),                  // 282: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),                 // 283: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),                     // 284: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),                  // 285: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),                 // 286: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),               // 287: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),              // 288: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),                // 289: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),                 // 290: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),               // 291: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),               // 292: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),              // 293: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),                  // 294: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),                 // 295: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),                   // 296: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),                  // 297: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),                  // 298: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),                 // 299: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),                 // 300: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),                  // 301: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),                 // 302: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                            // 303: shoal.v1.Volume
-	(*VolumeListRequest)(nil),                 // 304: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 305: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 306: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 307: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 308: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 309: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 310: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 311: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 312: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 313: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 314: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 315: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),            // 316: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 317: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 318: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 319: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 320: shoal.v1.InfoResponse
-	(*Machine)(nil),                           // 321: shoal.v1.Machine
-	(*InitRequest)(nil),                       // 322: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 323: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 324: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 325: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 326: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 327: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 328: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 329: shoal.v1.DoctorResponse
-	nil,                                       // 330: shoal.v1.Network.LabelsEntry
-	nil,                                       // 331: shoal.v1.Network.OptionsEntry
-	nil,                                       // 332: shoal.v1.Network.ReservedEntry
-	nil,                                       // 333: shoal.v1.Network.IpamOptionsEntry
-	nil,                                       // 334: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 335: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 336: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 337: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 338: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 339: shoal.v1.ServiceSpec.LabelsEntry
-	(*ProxyCertificatesResponse_Host)(nil),    // 340: shoal.v1.ProxyCertificatesResponse.Host
-	nil,                                       // 341: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	(*ProxyChallengesResponse_Challenge)(nil), // 342: shoal.v1.ProxyChallengesResponse.Challenge
-	(*NameScope_Private)(nil),                 // 343: shoal.v1.NameScope.Private
-	nil,                                       // 344: shoal.v1.Cause.ArgsEntry
-	nil,                                       // 345: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                       // 346: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                       // 347: shoal.v1.User.QuotaEntry
-	nil,                                       // 348: shoal.v1.User.UsedEntry
-	nil,                                       // 349: shoal.v1.UpdateUserRequest.SetQuotaEntry
-	nil,                                       // 350: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                       // 351: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                       // 352: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                       // 353: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	nil,                                       // 354: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),            // 355: shoal.v1.AddressStatus.Obstacle
-	nil,                                       // 356: shoal.v1.Event.AttributesEntry
-	nil,                                       // 357: shoal.v1.Attached.LabelsEntry
-	nil,                                       // 358: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),               // 359: shoal.v1.ShowCAResponse.Root
-	nil,                                       // 360: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil),       // 361: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),         // 362: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 363: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 364: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 365: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 366: shoal.v1.ReportRequest.CanaryCountsEntry
-	(*ReportRequest_Fault)(nil),               // 367: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil),       // 368: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 369: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 370: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 371: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 372: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 373: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 374: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 375: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 376: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),                // 377: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 378: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),                // 379: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 380: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 381: shoal.v1.StatsResponse.Machine
-	nil,                                       // 382: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 383: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 384: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 385: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 386: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 387: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 388: shoal.v1.ChangesResponse.Change
-	nil,                                       // 389: shoal.v1.Image.LabelsEntry
-	nil,                                       // 390: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 391: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 392: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 393: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 394: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),              // 395: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 396: shoal.v1.DoctorResponse.Object
+	(*NetworkConfig)(nil),                     // 2: shoal.v1.NetworkConfig
+	(*ConfigureNetworkRequest)(nil),           // 3: shoal.v1.ConfigureNetworkRequest
+	(*ConfigureNetworkResponse)(nil),          // 4: shoal.v1.ConfigureNetworkResponse
+	(*LANReport)(nil),                         // 5: shoal.v1.LANReport
+	(*EncryptionKey)(nil),                     // 6: shoal.v1.EncryptionKey
+	(*RotateEncryptionRequest)(nil),           // 7: shoal.v1.RotateEncryptionRequest
+	(*RotateEncryptionResponse)(nil),          // 8: shoal.v1.RotateEncryptionResponse
+	(*Encryption)(nil),                        // 9: shoal.v1.Encryption
+	(*NetworkAttachment)(nil),                 // 10: shoal.v1.NetworkAttachment
+	(*Owner)(nil),                             // 11: shoal.v1.Owner
+	(*TaskSpec)(nil),                          // 12: shoal.v1.TaskSpec
+	(*LogConfig)(nil),                         // 13: shoal.v1.LogConfig
+	(*BlobRef)(nil),                           // 14: shoal.v1.BlobRef
+	(*Blob)(nil),                              // 15: shoal.v1.Blob
+	(*Resources)(nil),                         // 16: shoal.v1.Resources
+	(*Container)(nil),                         // 17: shoal.v1.Container
+	(*Mount)(nil),                             // 18: shoal.v1.Mount
+	(*HealthCheck)(nil),                       // 19: shoal.v1.HealthCheck
+	(*Port)(nil),                              // 20: shoal.v1.Port
+	(*ServiceSpec)(nil),                       // 21: shoal.v1.ServiceSpec
+	(*SlotAddrs)(nil),                         // 22: shoal.v1.SlotAddrs
+	(*Route)(nil),                             // 23: shoal.v1.Route
+	(*Proxy)(nil),                             // 24: shoal.v1.Proxy
+	(*Issuer)(nil),                            // 25: shoal.v1.Issuer
+	(*RouteInfo)(nil),                         // 26: shoal.v1.RouteInfo
+	(*CertificateInfo)(nil),                   // 27: shoal.v1.CertificateInfo
+	(*ListRoutesRequest)(nil),                 // 28: shoal.v1.ListRoutesRequest
+	(*ListRoutesResponse)(nil),                // 29: shoal.v1.ListRoutesResponse
+	(*RenewRouteRequest)(nil),                 // 30: shoal.v1.RenewRouteRequest
+	(*RenewRouteResponse)(nil),                // 31: shoal.v1.RenewRouteResponse
+	(*ShowProxyRequest)(nil),                  // 32: shoal.v1.ShowProxyRequest
+	(*ShowProxyResponse)(nil),                 // 33: shoal.v1.ShowProxyResponse
+	(*UpdateProxyRequest)(nil),                // 34: shoal.v1.UpdateProxyRequest
+	(*UpdateProxyResponse)(nil),               // 35: shoal.v1.UpdateProxyResponse
+	(*ShowRouteCARequest)(nil),                // 36: shoal.v1.ShowRouteCARequest
+	(*ShowRouteCAResponse)(nil),               // 37: shoal.v1.ShowRouteCAResponse
+	(*ProxyCertificatesRequest)(nil),          // 38: shoal.v1.ProxyCertificatesRequest
+	(*ProxyCertificatesResponse)(nil),         // 39: shoal.v1.ProxyCertificatesResponse
+	(*ProxyChallengesRequest)(nil),            // 40: shoal.v1.ProxyChallengesRequest
+	(*ProxyChallengesResponse)(nil),           // 41: shoal.v1.ProxyChallengesResponse
+	(*Balance)(nil),                           // 42: shoal.v1.Balance
+	(*UpdateConfig)(nil),                      // 43: shoal.v1.UpdateConfig
+	(*Canary)(nil),                            // 44: shoal.v1.Canary
+	(*CanaryCounts)(nil),                      // 45: shoal.v1.CanaryCounts
+	(*CanaryRequest)(nil),                     // 46: shoal.v1.CanaryRequest
+	(*UpdateStatus)(nil),                      // 47: shoal.v1.UpdateStatus
+	(*VIPs)(nil),                              // 48: shoal.v1.VIPs
+	(*Service)(nil),                           // 49: shoal.v1.Service
+	(*NameScope)(nil),                         // 50: shoal.v1.NameScope
+	(*Cause)(nil),                             // 51: shoal.v1.Cause
+	(*Finding)(nil),                           // 52: shoal.v1.Finding
+	(*NodeFault)(nil),                         // 53: shoal.v1.NodeFault
+	(*Attachment)(nil),                        // 54: shoal.v1.Attachment
+	(*TaskStatus)(nil),                        // 55: shoal.v1.TaskStatus
+	(*Stopping)(nil),                          // 56: shoal.v1.Stopping
+	(*Task)(nil),                              // 57: shoal.v1.Task
+	(*CutOff)(nil),                            // 58: shoal.v1.CutOff
+	(*NodeInfo)(nil),                          // 59: shoal.v1.NodeInfo
+	(*Cluster)(nil),                           // 60: shoal.v1.Cluster
+	(*ClusterSettings)(nil),                   // 61: shoal.v1.ClusterSettings
+	(*ShowClusterRequest)(nil),                // 62: shoal.v1.ShowClusterRequest
+	(*ShowClusterResponse)(nil),               // 63: shoal.v1.ShowClusterResponse
+	(*SetAutolockRequest)(nil),                // 64: shoal.v1.SetAutolockRequest
+	(*SetAutolockResponse)(nil),               // 65: shoal.v1.SetAutolockResponse
+	(*UpdateClusterRequest)(nil),              // 66: shoal.v1.UpdateClusterRequest
+	(*UpdateClusterResponse)(nil),             // 67: shoal.v1.UpdateClusterResponse
+	(*ChangeOwnTaskRequest)(nil),              // 68: shoal.v1.ChangeOwnTaskRequest
+	(*ChangeOwnTaskResponse)(nil),             // 69: shoal.v1.ChangeOwnTaskResponse
+	(*User)(nil),                              // 70: shoal.v1.User
+	(*CredentialRequest)(nil),                 // 71: shoal.v1.CredentialRequest
+	(*UserKey)(nil),                           // 72: shoal.v1.UserKey
+	(*CreateUserRequest)(nil),                 // 73: shoal.v1.CreateUserRequest
+	(*CreateUserResponse)(nil),                // 74: shoal.v1.CreateUserResponse
+	(*UpdateUserRequest)(nil),                 // 75: shoal.v1.UpdateUserRequest
+	(*UpdateUserResponse)(nil),                // 76: shoal.v1.UpdateUserResponse
+	(*ListUsersRequest)(nil),                  // 77: shoal.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),                 // 78: shoal.v1.ListUsersResponse
+	(*RemoveUserRequest)(nil),                 // 79: shoal.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),                // 80: shoal.v1.RemoveUserResponse
+	(*AcceptInvitationRequest)(nil),           // 81: shoal.v1.AcceptInvitationRequest
+	(*RenewLoginRequest)(nil),                 // 82: shoal.v1.RenewLoginRequest
+	(*Login)(nil),                             // 83: shoal.v1.Login
+	(*ShowLoginRequest)(nil),                  // 84: shoal.v1.ShowLoginRequest
+	(*ShowLoginResponse)(nil),                 // 85: shoal.v1.ShowLoginResponse
+	(*ShowPageTokenRequest)(nil),              // 86: shoal.v1.ShowPageTokenRequest
+	(*ShowPageTokenResponse)(nil),             // 87: shoal.v1.ShowPageTokenResponse
+	(*CheckPageTokenRequest)(nil),             // 88: shoal.v1.CheckPageTokenRequest
+	(*CheckPageTokenResponse)(nil),            // 89: shoal.v1.CheckPageTokenResponse
+	(*Actor)(nil),                             // 90: shoal.v1.Actor
+	(*AuditEntry)(nil),                        // 91: shoal.v1.AuditEntry
+	(*ListAuditRequest)(nil),                  // 92: shoal.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),                 // 93: shoal.v1.ListAuditResponse
+	(*RecordAuditRequest)(nil),                // 94: shoal.v1.RecordAuditRequest
+	(*RecordAuditResponse)(nil),               // 95: shoal.v1.RecordAuditResponse
+	(*AuthorizeRequest)(nil),                  // 96: shoal.v1.AuthorizeRequest
+	(*AuthorizeResponse)(nil),                 // 97: shoal.v1.AuthorizeResponse
+	(*ImageRights)(nil),                       // 98: shoal.v1.ImageRights
+	(*ReadViewRequest)(nil),                   // 99: shoal.v1.ReadViewRequest
+	(*ReadViewResponse)(nil),                  // 100: shoal.v1.ReadViewResponse
+	(*CreateNetworkRequest)(nil),              // 101: shoal.v1.CreateNetworkRequest
+	(*CreateNetworkResponse)(nil),             // 102: shoal.v1.CreateNetworkResponse
+	(*ListNetworksRequest)(nil),               // 103: shoal.v1.ListNetworksRequest
+	(*ListNetworksResponse)(nil),              // 104: shoal.v1.ListNetworksResponse
+	(*RemoveNetworkRequest)(nil),              // 105: shoal.v1.RemoveNetworkRequest
+	(*RemoveNetworkResponse)(nil),             // 106: shoal.v1.RemoveNetworkResponse
+	(*Address)(nil),                           // 107: shoal.v1.Address
+	(*AddressStatus)(nil),                     // 108: shoal.v1.AddressStatus
+	(*AddressState)(nil),                      // 109: shoal.v1.AddressState
+	(*CreateAddressRequest)(nil),              // 110: shoal.v1.CreateAddressRequest
+	(*CreateAddressResponse)(nil),             // 111: shoal.v1.CreateAddressResponse
+	(*UpdateAddressRequest)(nil),              // 112: shoal.v1.UpdateAddressRequest
+	(*UpdateAddressResponse)(nil),             // 113: shoal.v1.UpdateAddressResponse
+	(*MoveAddressRequest)(nil),                // 114: shoal.v1.MoveAddressRequest
+	(*MoveAddressResponse)(nil),               // 115: shoal.v1.MoveAddressResponse
+	(*ListAddressesRequest)(nil),              // 116: shoal.v1.ListAddressesRequest
+	(*ListAddressesResponse)(nil),             // 117: shoal.v1.ListAddressesResponse
+	(*RemoveAddressRequest)(nil),              // 118: shoal.v1.RemoveAddressRequest
+	(*RemoveAddressResponse)(nil),             // 119: shoal.v1.RemoveAddressResponse
+	(*ConnectNetworkRequest)(nil),             // 120: shoal.v1.ConnectNetworkRequest
+	(*ConnectNetworkResponse)(nil),            // 121: shoal.v1.ConnectNetworkResponse
+	(*DisconnectNetworkRequest)(nil),          // 122: shoal.v1.DisconnectNetworkRequest
+	(*DisconnectNetworkResponse)(nil),         // 123: shoal.v1.DisconnectNetworkResponse
+	(*WatchRequest)(nil),                      // 124: shoal.v1.WatchRequest
+	(*WatchResponse)(nil),                     // 125: shoal.v1.WatchResponse
+	(*EventsRequest)(nil),                     // 126: shoal.v1.EventsRequest
+	(*Event)(nil),                             // 127: shoal.v1.Event
+	(*CreateServiceRequest)(nil),              // 128: shoal.v1.CreateServiceRequest
+	(*CreateServiceResponse)(nil),             // 129: shoal.v1.CreateServiceResponse
+	(*UpdateServiceRequest)(nil),              // 130: shoal.v1.UpdateServiceRequest
+	(*UpdateServiceResponse)(nil),             // 131: shoal.v1.UpdateServiceResponse
+	(*ListServicesRequest)(nil),               // 132: shoal.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),              // 133: shoal.v1.ListServicesResponse
+	(*RemoveServiceRequest)(nil),              // 134: shoal.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),             // 135: shoal.v1.RemoveServiceResponse
+	(*CreateTaskRequest)(nil),                 // 136: shoal.v1.CreateTaskRequest
+	(*CreateTaskResponse)(nil),                // 137: shoal.v1.CreateTaskResponse
+	(*ListTasksRequest)(nil),                  // 138: shoal.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),                 // 139: shoal.v1.ListTasksResponse
+	(*StopTaskRequest)(nil),                   // 140: shoal.v1.StopTaskRequest
+	(*StopTaskResponse)(nil),                  // 141: shoal.v1.StopTaskResponse
+	(*StartTaskRequest)(nil),                  // 142: shoal.v1.StartTaskRequest
+	(*StartTaskResponse)(nil),                 // 143: shoal.v1.StartTaskResponse
+	(*RenameTaskRequest)(nil),                 // 144: shoal.v1.RenameTaskRequest
+	(*RenameTaskResponse)(nil),                // 145: shoal.v1.RenameTaskResponse
+	(*UpdateTaskRequest)(nil),                 // 146: shoal.v1.UpdateTaskRequest
+	(*ListAttachableRequest)(nil),             // 147: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),            // 148: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),               // 149: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),              // 150: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),             // 151: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),            // 152: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),               // 153: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),              // 154: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                          // 155: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),                // 156: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),                  // 157: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),                 // 158: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),                 // 159: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),                // 160: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),                 // 161: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),                // 162: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),                   // 163: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),                  // 164: shoal.v1.JoinNodeResponse
+	(*AdoptRequest)(nil),                      // 165: shoal.v1.AdoptRequest
+	(*AdoptResponse)(nil),                     // 166: shoal.v1.AdoptResponse
+	(*Certificate)(nil),                       // 167: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),           // 168: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),          // 169: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                              // 170: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),                  // 171: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),                 // 172: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),                  // 173: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),                 // 174: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),                // 175: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),               // 176: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),                     // 177: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),                    // 178: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),                  // 179: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),                 // 180: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),                   // 181: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),                  // 182: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),               // 183: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),              // 184: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),                 // 185: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),                // 186: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),                 // 187: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),                // 188: shoal.v1.UpdateBlobResponse
+	(*ReplaceBlobRequest)(nil),                // 189: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),               // 190: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),                  // 191: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),                 // 192: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),                 // 193: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),                // 194: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),                  // 195: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),                 // 196: shoal.v1.TaskBlobsResponse
+	(*RenewLeasesRequest)(nil),                // 197: shoal.v1.RenewLeasesRequest
+	(*RenewLeasesResponse)(nil),               // 198: shoal.v1.RenewLeasesResponse
+	(*Change)(nil),                            // 199: shoal.v1.Change
+	(*CheckChangesRequest)(nil),               // 200: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),              // 201: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),                // 202: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),               // 203: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                             // 204: shoal.v1.Trust
+	(*GossipKey)(nil),                         // 205: shoal.v1.GossipKey
+	(*ReportRequest)(nil),                     // 206: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                         // 207: shoal.v1.HeldImage
+	(*ReportResponse)(nil),                    // 208: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),             // 209: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),            // 210: shoal.v1.CheckEndpointsResponse
+	(*ImageNeed)(nil),                         // 211: shoal.v1.ImageNeed
+	(*CheckImagesRequest)(nil),                // 212: shoal.v1.CheckImagesRequest
+	(*CheckImagesResponse)(nil),               // 213: shoal.v1.CheckImagesResponse
+	(*ListImageNeedsRequest)(nil),             // 214: shoal.v1.ListImageNeedsRequest
+	(*ListImageNeedsResponse)(nil),            // 215: shoal.v1.ListImageNeedsResponse
+	(*FindImageRequest)(nil),                  // 216: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 217: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 218: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 219: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),                     // 220: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 221: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 222: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 223: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 224: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 225: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 226: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 227: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 228: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 229: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 230: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 231: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 232: shoal.v1.FlowsResponse
+	(*Flow)(nil),                              // 233: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 234: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 235: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 236: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 237: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 238: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 239: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 240: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 241: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 242: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 243: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 244: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 245: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 246: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 247: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 248: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 249: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 250: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 251: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 252: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 253: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 254: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 255: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 256: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 257: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 258: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 259: shoal.v1.LogsResponse
+	(*CopySource)(nil),                        // 260: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 261: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 262: shoal.v1.CopyResponse
+	(*ForwardRequest)(nil),                    // 263: shoal.v1.ForwardRequest
+	(*ForwardResponse)(nil),                   // 264: shoal.v1.ForwardResponse
+	(*KillRequest)(nil),                       // 265: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 266: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 267: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 268: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 269: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 270: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 271: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 272: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 273: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 274: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 275: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 276: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 277: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 278: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 279: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 280: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 281: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 282: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 283: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 284: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 285: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 286: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 287: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 288: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 289: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 290: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 291: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 292: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 293: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 294: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 295: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 296: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 297: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 298: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),                 // 299: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 300: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 301: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 302: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 303: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 304: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 305: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 306: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 307: shoal.v1.Volume
+	(*VolumeListRequest)(nil),                 // 308: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 309: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 310: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 311: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 312: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 313: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 314: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 315: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 316: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 317: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 318: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 319: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),            // 320: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 321: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 322: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 323: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 324: shoal.v1.InfoResponse
+	(*Machine)(nil),                           // 325: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 326: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 327: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 328: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 329: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 330: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 331: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 332: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 333: shoal.v1.DoctorResponse
+	nil,                                       // 334: shoal.v1.Network.LabelsEntry
+	nil,                                       // 335: shoal.v1.Network.OptionsEntry
+	nil,                                       // 336: shoal.v1.Network.ReservedEntry
+	nil,                                       // 337: shoal.v1.Network.IpamOptionsEntry
+	nil,                                       // 338: shoal.v1.Network.ConfigsEntry
+	nil,                                       // 339: shoal.v1.Network.ParentsEntry
+	nil,                                       // 340: shoal.v1.NetworkConfig.ReservedEntry
+	nil,                                       // 341: shoal.v1.NetworkConfig.OptionsEntry
+	(*LANReport_Device)(nil),                  // 342: shoal.v1.LANReport.Device
+	(*LANReport_Taken)(nil),                   // 343: shoal.v1.LANReport.Taken
+	nil,                                       // 344: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 345: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 346: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 347: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 348: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 349: shoal.v1.ServiceSpec.LabelsEntry
+	(*ProxyCertificatesResponse_Host)(nil),    // 350: shoal.v1.ProxyCertificatesResponse.Host
+	nil,                                       // 351: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	(*ProxyChallengesResponse_Challenge)(nil), // 352: shoal.v1.ProxyChallengesResponse.Challenge
+	(*NameScope_Private)(nil),                 // 353: shoal.v1.NameScope.Private
+	nil,                                       // 354: shoal.v1.Cause.ArgsEntry
+	nil,                                       // 355: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                       // 356: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                       // 357: shoal.v1.User.QuotaEntry
+	nil,                                       // 358: shoal.v1.User.UsedEntry
+	nil,                                       // 359: shoal.v1.UpdateUserRequest.SetQuotaEntry
+	nil,                                       // 360: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                       // 361: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                       // 362: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                       // 363: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	nil,                                       // 364: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),            // 365: shoal.v1.AddressStatus.Obstacle
+	nil,                                       // 366: shoal.v1.Event.AttributesEntry
+	nil,                                       // 367: shoal.v1.Attached.LabelsEntry
+	nil,                                       // 368: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),               // 369: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 370: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil),       // 371: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),         // 372: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 373: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 374: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 375: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 376: shoal.v1.ReportRequest.CanaryCountsEntry
+	(*ReportRequest_Fault)(nil),               // 377: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil),       // 378: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 379: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 380: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 381: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 382: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 383: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 384: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 385: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 386: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),                // 387: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 388: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),                // 389: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 390: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 391: shoal.v1.StatsResponse.Machine
+	nil,                                       // 392: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 393: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 394: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 395: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 396: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 397: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 398: shoal.v1.ChangesResponse.Change
+	nil,                                       // 399: shoal.v1.Image.LabelsEntry
+	nil,                                       // 400: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 401: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 402: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 403: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 404: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),              // 405: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 406: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	330, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	331, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	332, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
-	333, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
-	5,   // 4: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	334, // 5: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
-	15,  // 6: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
-	13,  // 7: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
-	12,  // 8: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
-	10,  // 9: shoal.v1.TaskSpec.secrets:type_name -> shoal.v1.BlobRef
-	10,  // 10: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
-	9,   // 11: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
-	7,   // 12: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	335, // 13: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
-	14,  // 14: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	336, // 15: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	337, // 16: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	338, // 17: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	339, // 18: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
-	6,   // 19: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
-	8,   // 20: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
-	16,  // 21: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
-	19,  // 22: shoal.v1.ServiceSpec.routes:type_name -> shoal.v1.Route
-	39,  // 23: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
-	39,  // 24: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
-	38,  // 25: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
-	19,  // 26: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
-	23,  // 27: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
-	22,  // 28: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
-	20,  // 29: shoal.v1.ShowProxyResponse.proxy:type_name -> shoal.v1.Proxy
-	21,  // 30: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
-	20,  // 31: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
-	21,  // 32: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	340, // 33: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	342, // 34: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
-	17,  // 35: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
-	41,  // 36: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
-	41,  // 37: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
-	47,  // 38: shoal.v1.UpdateStatus.cause:type_name -> shoal.v1.Cause
-	17,  // 39: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
-	44,  // 40: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
-	16,  // 41: shoal.v1.Service.ports:type_name -> shoal.v1.Port
-	49,  // 42: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
-	17,  // 43: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
-	43,  // 44: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
-	40,  // 45: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
-	46,  // 46: shoal.v1.Service.names:type_name -> shoal.v1.NameScope
-	18,  // 47: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
-	343, // 48: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
-	344, // 49: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
-	47,  // 50: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
-	47,  // 51: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
-	8,   // 52: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
-	50,  // 53: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
-	51,  // 54: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
-	16,  // 55: shoal.v1.Task.ports:type_name -> shoal.v1.Port
-	49,  // 56: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
-	52,  // 57: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
-	48,  // 58: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	47,  // 59: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
-	345, // 60: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	346, // 61: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
-	2,   // 62: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	48,  // 63: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
-	54,  // 64: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
-	56,  // 65: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
-	57,  // 66: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
-	57,  // 67: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
-	136, // 68: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
-	138, // 69: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
-	68,  // 70: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	347, // 71: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
-	348, // 72: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
-	66,  // 73: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
-	67,  // 74: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	66,  // 75: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
-	79,  // 76: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
-	66,  // 77: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
-	67,  // 78: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	349, // 79: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
-	66,  // 80: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
-	79,  // 81: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
-	66,  // 82: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
-	66,  // 83: shoal.v1.Login.user:type_name -> shoal.v1.User
-	163, // 84: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
-	66,  // 85: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
-	66,  // 86: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
-	87,  // 87: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
-	87,  // 88: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
-	86,  // 89: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
-	94,  // 90: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
-	128, // 91: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
-	134, // 92: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
-	99,  // 93: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
-	153, // 94: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	45,  // 95: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
-	53,  // 96: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 97: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
-	55,  // 98: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	350, // 99: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	351, // 100: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	352, // 101: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	353, // 102: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	1,   // 103: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
-	1,   // 104: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	354, // 105: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
-	104, // 106: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	355, // 107: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
-	103, // 108: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
-	103, // 109: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
-	103, // 110: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
-	103, // 111: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
-	103, // 112: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
-	103, // 113: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
-	53,  // 114: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	45,  // 115: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	53,  // 116: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	45,  // 117: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	217, // 118: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
-	112, // 119: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
-	153, // 120: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	45,  // 121: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	53,  // 122: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	218, // 123: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
-	113, // 124: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
-	154, // 125: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	356, // 126: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	47,  // 127: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
-	17,  // 128: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	45,  // 129: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	17,  // 130: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	42,  // 131: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
-	45,  // 132: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	45,  // 133: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	8,   // 134: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	6,   // 135: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	16,  // 136: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	53,  // 137: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	53,  // 138: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	52,  // 139: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	52,  // 140: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	53,  // 141: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	53,  // 142: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	12,  // 143: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	151, // 144: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 145: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	7,   // 146: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	53,  // 147: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	132, // 148: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	116, // 149: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	118, // 150: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	140, // 151: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	142, // 152: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	53,  // 153: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	357, // 154: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	6,   // 155: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	53,  // 156: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	55,  // 157: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	358, // 158: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	55,  // 159: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	55,  // 160: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	56,  // 161: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	55,  // 162: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	55,  // 163: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	163, // 164: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	200, // 165: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	166, // 166: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	1,   // 167: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
-	53,  // 168: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
-	53,  // 169: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
-	163, // 170: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	166, // 171: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	55,  // 172: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	359, // 173: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	359, // 174: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	11,  // 175: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 176: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	360, // 177: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	11,  // 178: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 179: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	11,  // 180: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	11,  // 181: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	11,  // 182: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	97,  // 183: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	11,  // 184: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	11,  // 185: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	17,  // 186: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	17,  // 187: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	42,  // 188: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	195, // 189: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	361, // 190: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	53,  // 191: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 192: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	45,  // 193: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	55,  // 194: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	56,  // 195: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	20,  // 196: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	200, // 197: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	362, // 198: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	103, // 199: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	201, // 200: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	5,   // 201: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	363, // 202: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	367, // 203: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	364, // 204: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	2,   // 205: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	203, // 206: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	365, // 207: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	366, // 208: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	105, // 209: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	367, // 210: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	368, // 211: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	207, // 212: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	207, // 213: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	214, // 214: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	215, // 215: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	216, // 216: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	370, // 217: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	369, // 218: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	215, // 219: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	214, // 220: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	371, // 221: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	215, // 222: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	373, // 223: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	372, // 224: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	214, // 225: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	374, // 226: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	375, // 227: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	229, // 228: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	233, // 229: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	48,  // 230: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	377, // 231: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	233, // 232: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	47,  // 233: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	53,  // 234: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	239, // 235: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 236: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	53,  // 237: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	378, // 238: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	47,  // 239: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	123, // 240: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	379, // 241: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	380, // 242: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	381, // 243: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	384, // 244: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	385, // 245: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	386, // 246: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	387, // 247: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	256, // 248: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	47,  // 249: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	12,  // 250: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	388, // 251: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	51,  // 252: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	389, // 253: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	279, // 254: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	284, // 255: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	47,  // 256: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	284, // 257: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	279, // 258: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	390, // 259: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	391, // 260: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	303, // 261: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	214, // 262: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	392, // 263: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	393, // 264: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	303, // 265: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	394, // 266: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	55,  // 267: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	321, // 268: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	55,  // 269: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
-	55,  // 270: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	55,  // 271: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	55,  // 272: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	395, // 273: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	396, // 274: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	341, // 275: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	51,  // 276: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	48,  // 277: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	41,  // 278: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	47,  // 279: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	376, // 280: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	382, // 281: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	383, // 282: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	256, // 283: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 284: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	47,  // 285: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	97,  // 286: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	99,  // 287: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	101, // 288: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	116, // 289: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	118, // 290: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	106, // 291: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	108, // 292: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	110, // 293: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	112, // 294: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	114, // 295: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	124, // 296: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	126, // 297: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	128, // 298: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	130, // 299: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	132, // 300: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	134, // 301: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	136, // 302: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	138, // 303: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	140, // 304: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	142, // 305: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	181, // 306: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	183, // 307: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	185, // 308: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	187, // 309: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	189, // 310: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	191, // 311: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	193, // 312: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	217, // 313: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	219, // 314: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	24,  // 315: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	26,  // 316: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	28,  // 317: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	30,  // 318: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	32,  // 319: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	34,  // 320: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	36,  // 321: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	196, // 322: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	153, // 323: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	155, // 324: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	157, // 325: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	122, // 326: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	120, // 327: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	58,  // 328: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	62,  // 329: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	169, // 330: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	171, // 331: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	173, // 332: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	177, // 333: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	3,   // 334: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	60,  // 335: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	175, // 336: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	277, // 337: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	69,  // 338: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	71,  // 339: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	73,  // 340: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	75,  // 341: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	77,  // 342: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	78,  // 343: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	80,  // 344: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	82,  // 345: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	88,  // 346: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	84,  // 347: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	90,  // 348: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	92,  // 349: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	95,  // 350: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	164, // 351: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	167, // 352: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	159, // 353: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	161, // 354: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	179, // 355: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	198, // 356: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	202, // 357: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	205, // 358: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	212, // 359: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	208, // 360: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	210, // 361: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	221, // 362: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	143, // 363: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	145, // 364: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	147, // 365: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	149, // 366: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	64,  // 367: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	280, // 368: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	282, // 369: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	285, // 370: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	287, // 371: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	289, // 372: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	290, // 373: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	292, // 374: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	294, // 375: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	296, // 376: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	298, // 377: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	300, // 378: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	301, // 379: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	242, // 380: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	244, // 381: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	304, // 382: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	306, // 383: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	308, // 384: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	310, // 385: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	312, // 386: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	314, // 387: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	250, // 388: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	251, // 389: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	257, // 390: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	259, // 391: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	254, // 392: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	275, // 393: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	261, // 394: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	263, // 395: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	265, // 396: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	267, // 397: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	269, // 398: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	271, // 399: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	273, // 400: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	235, // 401: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	237, // 402: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	122, // 403: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	240, // 404: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	246, // 405: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	248, // 406: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	230, // 407: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	231, // 408: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	227, // 409: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	223, // 410: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	225, // 411: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	328, // 412: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	319, // 413: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	322, // 414: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	324, // 415: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	326, // 416: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	328, // 417: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	317, // 418: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	316, // 419: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	98,  // 420: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	100, // 421: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	102, // 422: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	117, // 423: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	119, // 424: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	107, // 425: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	109, // 426: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	111, // 427: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	113, // 428: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	115, // 429: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	125, // 430: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	127, // 431: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	129, // 432: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	131, // 433: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	133, // 434: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	135, // 435: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	137, // 436: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	139, // 437: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	141, // 438: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	152, // 439: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	182, // 440: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	184, // 441: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	186, // 442: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	188, // 443: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	190, // 444: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	192, // 445: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	194, // 446: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	218, // 447: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	220, // 448: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	25,  // 449: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	27,  // 450: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	29,  // 451: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	31,  // 452: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	33,  // 453: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	35,  // 454: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	37,  // 455: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	197, // 456: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	154, // 457: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	156, // 458: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	158, // 459: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	123, // 460: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	121, // 461: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	59,  // 462: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	63,  // 463: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	170, // 464: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	172, // 465: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	174, // 466: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	178, // 467: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	4,   // 468: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	61,  // 469: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	176, // 470: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	278, // 471: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	70,  // 472: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	72,  // 473: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	74,  // 474: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	76,  // 475: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	79,  // 476: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	79,  // 477: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	81,  // 478: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	83,  // 479: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	89,  // 480: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	85,  // 481: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	91,  // 482: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	93,  // 483: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	96,  // 484: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	165, // 485: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	168, // 486: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	160, // 487: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	162, // 488: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	180, // 489: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	199, // 490: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	204, // 491: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	206, // 492: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	213, // 493: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	209, // 494: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	211, // 495: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	222, // 496: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	144, // 497: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	146, // 498: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	148, // 499: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	150, // 500: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	65,  // 501: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	281, // 502: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	283, // 503: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	286, // 504: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	288, // 505: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	291, // 506: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	291, // 507: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	293, // 508: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	295, // 509: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	297, // 510: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	299, // 511: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	283, // 512: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	302, // 513: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	243, // 514: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	245, // 515: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	305, // 516: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	307, // 517: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	309, // 518: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	311, // 519: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	313, // 520: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	315, // 521: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	253, // 522: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	252, // 523: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	258, // 524: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	260, // 525: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	255, // 526: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	276, // 527: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	262, // 528: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	264, // 529: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	266, // 530: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	268, // 531: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	270, // 532: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	272, // 533: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	274, // 534: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	236, // 535: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	238, // 536: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	123, // 537: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	241, // 538: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	247, // 539: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	249, // 540: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	234, // 541: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	232, // 542: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	228, // 543: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	224, // 544: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	226, // 545: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	329, // 546: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	320, // 547: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	323, // 548: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	325, // 549: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	327, // 550: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	329, // 551: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	318, // 552: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	323, // 553: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	420, // [420:554] is the sub-list for method output_type
-	286, // [286:420] is the sub-list for method input_type
-	286, // [286:286] is the sub-list for extension type_name
-	286, // [286:286] is the sub-list for extension extendee
-	0,   // [0:286] is the sub-list for field type_name
+	334, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	335, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	336, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	337, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
+	338, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
+	339, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
+	340, // 6: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
+	341, // 7: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
+	101, // 8: shoal.v1.ConfigureNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
+	342, // 9: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
+	343, // 10: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
+	9,   // 11: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
+	344, // 12: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	19,  // 13: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
+	17,  // 14: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
+	16,  // 15: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
+	14,  // 16: shoal.v1.TaskSpec.secrets:type_name -> shoal.v1.BlobRef
+	14,  // 17: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
+	13,  // 18: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
+	11,  // 19: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
+	345, // 20: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	18,  // 21: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
+	346, // 22: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	347, // 23: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	348, // 24: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	349, // 25: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	10,  // 26: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
+	12,  // 27: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
+	20,  // 28: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
+	23,  // 29: shoal.v1.ServiceSpec.routes:type_name -> shoal.v1.Route
+	43,  // 30: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
+	43,  // 31: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
+	42,  // 32: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
+	23,  // 33: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
+	27,  // 34: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
+	26,  // 35: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
+	24,  // 36: shoal.v1.ShowProxyResponse.proxy:type_name -> shoal.v1.Proxy
+	25,  // 37: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
+	24,  // 38: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
+	25,  // 39: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
+	350, // 40: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	352, // 41: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	21,  // 42: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
+	45,  // 43: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
+	45,  // 44: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
+	51,  // 45: shoal.v1.UpdateStatus.cause:type_name -> shoal.v1.Cause
+	21,  // 46: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
+	48,  // 47: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
+	20,  // 48: shoal.v1.Service.ports:type_name -> shoal.v1.Port
+	53,  // 49: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
+	21,  // 50: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
+	47,  // 51: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
+	44,  // 52: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
+	50,  // 53: shoal.v1.Service.names:type_name -> shoal.v1.NameScope
+	22,  // 54: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
+	353, // 55: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
+	354, // 56: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	51,  // 57: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
+	51,  // 58: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
+	12,  // 59: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
+	54,  // 60: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
+	55,  // 61: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
+	20,  // 62: shoal.v1.Task.ports:type_name -> shoal.v1.Port
+	53,  // 63: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
+	56,  // 64: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
+	52,  // 65: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
+	51,  // 66: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
+	355, // 67: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	356, // 68: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	6,   // 69: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	52,  // 70: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
+	58,  // 71: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
+	60,  // 72: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
+	61,  // 73: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
+	61,  // 74: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
+	140, // 75: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	142, // 76: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	72,  // 77: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
+	357, // 78: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
+	358, // 79: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
+	70,  // 80: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
+	71,  // 81: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	70,  // 82: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
+	83,  // 83: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
+	70,  // 84: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
+	71,  // 85: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	359, // 86: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
+	70,  // 87: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
+	83,  // 88: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
+	70,  // 89: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
+	70,  // 90: shoal.v1.Login.user:type_name -> shoal.v1.User
+	167, // 91: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
+	70,  // 92: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
+	70,  // 93: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
+	91,  // 94: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
+	91,  // 95: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
+	90,  // 96: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
+	98,  // 97: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
+	132, // 98: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
+	138, // 99: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
+	103, // 100: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
+	157, // 101: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	49,  // 102: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
+	57,  // 103: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 104: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
+	59,  // 105: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
+	360, // 106: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	361, // 107: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	362, // 108: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	363, // 109: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	1,   // 110: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 111: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
+	364, // 112: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	108, // 113: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
+	365, // 114: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	107, // 115: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
+	107, // 116: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
+	107, // 117: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
+	107, // 118: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
+	107, // 119: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
+	107, // 120: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
+	57,  // 121: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	49,  // 122: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	57,  // 123: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	49,  // 124: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	221, // 125: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	116, // 126: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
+	157, // 127: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	49,  // 128: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	57,  // 129: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	222, // 130: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	117, // 131: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
+	158, // 132: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
+	366, // 133: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	51,  // 134: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
+	21,  // 135: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	49,  // 136: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	21,  // 137: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	46,  // 138: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
+	49,  // 139: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	49,  // 140: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	12,  // 141: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	10,  // 142: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	20,  // 143: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	57,  // 144: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	57,  // 145: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	56,  // 146: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	56,  // 147: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	57,  // 148: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	57,  // 149: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	16,  // 150: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	155, // 151: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 152: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	11,  // 153: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	57,  // 154: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	136, // 155: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	120, // 156: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	122, // 157: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	144, // 158: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	146, // 159: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	57,  // 160: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	367, // 161: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	10,  // 162: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	57,  // 163: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	59,  // 164: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	368, // 165: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	59,  // 166: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	59,  // 167: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	60,  // 168: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	59,  // 169: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	59,  // 170: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	167, // 171: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	204, // 172: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	170, // 173: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	1,   // 174: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
+	57,  // 175: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
+	57,  // 176: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
+	167, // 177: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	170, // 178: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	59,  // 179: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	369, // 180: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	369, // 181: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	15,  // 182: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 183: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	370, // 184: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	15,  // 185: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 186: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 187: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 188: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	15,  // 189: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	101, // 190: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	15,  // 191: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	15,  // 192: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	21,  // 193: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	21,  // 194: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	46,  // 195: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
+	199, // 196: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	371, // 197: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	57,  // 198: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 199: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	49,  // 200: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	59,  // 201: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	60,  // 202: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	24,  // 203: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	204, // 204: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	372, // 205: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	107, // 206: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	205, // 207: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	9,   // 208: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	373, // 209: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	377, // 210: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	374, // 211: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	6,   // 212: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	207, // 213: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	375, // 214: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	376, // 215: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	5,   // 216: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
+	109, // 217: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	377, // 218: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	378, // 219: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	211, // 220: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	211, // 221: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	218, // 222: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	219, // 223: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	220, // 224: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	380, // 225: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	379, // 226: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	219, // 227: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	218, // 228: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	381, // 229: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	219, // 230: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	383, // 231: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	382, // 232: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	218, // 233: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	384, // 234: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	385, // 235: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	233, // 236: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	237, // 237: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	52,  // 238: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	387, // 239: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	237, // 240: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	51,  // 241: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	57,  // 242: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	243, // 243: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 244: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	57,  // 245: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	388, // 246: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	51,  // 247: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	127, // 248: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	389, // 249: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	390, // 250: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	391, // 251: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	394, // 252: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	395, // 253: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	396, // 254: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	397, // 255: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	260, // 256: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	51,  // 257: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	16,  // 258: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	398, // 259: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	55,  // 260: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	399, // 261: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	283, // 262: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	288, // 263: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	51,  // 264: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	288, // 265: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	283, // 266: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	400, // 267: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	401, // 268: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	307, // 269: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	218, // 270: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	402, // 271: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	403, // 272: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	307, // 273: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	404, // 274: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	59,  // 275: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	325, // 276: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	59,  // 277: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	59,  // 278: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	59,  // 279: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	59,  // 280: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	405, // 281: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	406, // 282: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	2,   // 283: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
+	351, // 284: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	55,  // 285: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	52,  // 286: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	45,  // 287: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	51,  // 288: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	386, // 289: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	392, // 290: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	393, // 291: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	260, // 292: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 293: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	51,  // 294: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	101, // 295: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	103, // 296: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	105, // 297: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	120, // 298: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	122, // 299: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	110, // 300: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	112, // 301: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	114, // 302: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	116, // 303: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	118, // 304: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	128, // 305: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	130, // 306: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	132, // 307: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	134, // 308: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	136, // 309: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	138, // 310: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	140, // 311: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	142, // 312: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	144, // 313: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	146, // 314: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	185, // 315: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	187, // 316: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	189, // 317: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	191, // 318: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	193, // 319: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	195, // 320: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	197, // 321: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	221, // 322: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	223, // 323: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	28,  // 324: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	30,  // 325: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	32,  // 326: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	34,  // 327: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	36,  // 328: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	38,  // 329: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	40,  // 330: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	200, // 331: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	157, // 332: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	159, // 333: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	161, // 334: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	126, // 335: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	124, // 336: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	62,  // 337: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	66,  // 338: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	173, // 339: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	175, // 340: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	177, // 341: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	181, // 342: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	7,   // 343: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	64,  // 344: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	179, // 345: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	281, // 346: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	73,  // 347: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	75,  // 348: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	77,  // 349: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	79,  // 350: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	81,  // 351: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	82,  // 352: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	84,  // 353: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	86,  // 354: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	92,  // 355: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	88,  // 356: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	94,  // 357: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	96,  // 358: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	99,  // 359: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	168, // 360: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	171, // 361: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	163, // 362: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	165, // 363: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	183, // 364: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	202, // 365: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	206, // 366: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	209, // 367: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	216, // 368: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	212, // 369: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	214, // 370: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	225, // 371: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	147, // 372: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	149, // 373: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	151, // 374: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	3,   // 375: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
+	153, // 376: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	68,  // 377: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	284, // 378: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	286, // 379: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	289, // 380: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	291, // 381: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	293, // 382: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	294, // 383: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	296, // 384: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	298, // 385: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	300, // 386: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	302, // 387: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	304, // 388: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	305, // 389: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	246, // 390: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	248, // 391: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	308, // 392: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	310, // 393: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	312, // 394: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	314, // 395: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	316, // 396: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	318, // 397: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	254, // 398: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	255, // 399: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	261, // 400: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	263, // 401: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	258, // 402: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	279, // 403: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	265, // 404: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	267, // 405: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	269, // 406: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	271, // 407: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	273, // 408: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	275, // 409: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	277, // 410: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	239, // 411: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	241, // 412: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	126, // 413: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	244, // 414: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	250, // 415: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	252, // 416: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	234, // 417: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	235, // 418: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	231, // 419: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	227, // 420: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	229, // 421: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	332, // 422: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	323, // 423: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	326, // 424: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	328, // 425: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	330, // 426: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	332, // 427: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	321, // 428: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	320, // 429: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	102, // 430: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	104, // 431: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	106, // 432: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	121, // 433: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	123, // 434: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	111, // 435: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	113, // 436: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	115, // 437: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	117, // 438: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	119, // 439: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	129, // 440: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	131, // 441: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	133, // 442: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	135, // 443: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	137, // 444: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	139, // 445: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	141, // 446: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	143, // 447: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	145, // 448: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	156, // 449: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	186, // 450: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	188, // 451: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	190, // 452: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	192, // 453: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	194, // 454: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	196, // 455: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	198, // 456: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	222, // 457: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	224, // 458: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	29,  // 459: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	31,  // 460: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	33,  // 461: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	35,  // 462: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	37,  // 463: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	39,  // 464: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	41,  // 465: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	201, // 466: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	158, // 467: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	160, // 468: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	162, // 469: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	127, // 470: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	125, // 471: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	63,  // 472: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	67,  // 473: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	174, // 474: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	176, // 475: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	178, // 476: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	182, // 477: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	8,   // 478: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	65,  // 479: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	180, // 480: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	282, // 481: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	74,  // 482: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	76,  // 483: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	78,  // 484: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	80,  // 485: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	83,  // 486: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	83,  // 487: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	85,  // 488: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	87,  // 489: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	93,  // 490: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	89,  // 491: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	95,  // 492: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	97,  // 493: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	100, // 494: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	169, // 495: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	172, // 496: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	164, // 497: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	166, // 498: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	184, // 499: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	203, // 500: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	208, // 501: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	210, // 502: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	217, // 503: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	213, // 504: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	215, // 505: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	226, // 506: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	148, // 507: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	150, // 508: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	152, // 509: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	4,   // 510: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
+	154, // 511: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	69,  // 512: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	285, // 513: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	287, // 514: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	290, // 515: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	292, // 516: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	295, // 517: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	295, // 518: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	297, // 519: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	299, // 520: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	301, // 521: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	303, // 522: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	287, // 523: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	306, // 524: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	247, // 525: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	249, // 526: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	309, // 527: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	311, // 528: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	313, // 529: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	315, // 530: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	317, // 531: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	319, // 532: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	257, // 533: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	256, // 534: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	262, // 535: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	264, // 536: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	259, // 537: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	280, // 538: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	266, // 539: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	268, // 540: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	270, // 541: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	272, // 542: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	274, // 543: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	276, // 544: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	278, // 545: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	240, // 546: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	242, // 547: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	127, // 548: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	245, // 549: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	251, // 550: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	253, // 551: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	238, // 552: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	236, // 553: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	232, // 554: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	228, // 555: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	230, // 556: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	333, // 557: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	324, // 558: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	327, // 559: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	329, // 560: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	331, // 561: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	333, // 562: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	322, // 563: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	327, // 564: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	430, // [430:565] is the sub-list for method output_type
+	295, // [295:430] is the sub-list for method input_type
+	295, // [295:295] is the sub-list for extension type_name
+	295, // [295:295] is the sub-list for extension extendee
+	0,   // [0:295] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -28054,23 +28534,23 @@ func file_shoal_v1_shoal_proto_init() {
 	if File_shoal_v1_shoal_proto != nil {
 		return
 	}
-	file_shoal_v1_shoal_proto_msgTypes[41].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[51].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[56].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[58].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[63].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[45].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[55].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[60].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[62].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[67].OneofWrappers = []any{
 		(*ChangeOwnTaskRequest_Stop)(nil),
 		(*ChangeOwnTaskRequest_Start)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[94].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[98].OneofWrappers = []any{
 		(*ReadViewRequest_Services)(nil),
 		(*ReadViewRequest_Tasks)(nil),
 		(*ReadViewRequest_Networks)(nil),
 		(*ReadViewRequest_Nodes)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[125].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[141].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[146].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[129].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[145].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[150].OneofWrappers = []any{
 		(*ChangeAttachedRequest_Create)(nil),
 		(*ChangeAttachedRequest_Connect)(nil),
 		(*ChangeAttachedRequest_Disconnect)(nil),
@@ -28078,39 +28558,39 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Update)(nil),
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[154].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[198].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[249].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[158].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[202].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[253].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[252].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[256].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[256].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[260].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[257].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[261].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[378].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[388].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   396,
+			NumMessages:   406,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

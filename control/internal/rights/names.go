@@ -22,6 +22,11 @@ func (s *Scope) attach(a *shoalv1.NetworkAttachment, hostname string, old spec.S
 	if err := s.mayUse(spec.GrantNetwork, n.Name, n.Labels); err != nil {
 		return err
 	}
+	if n.OnLAN() { // also one of the user's own stacks
+		if err := s.needs(spec.GrantNetwork, n.Name, "use network %s, which is on the LAN", n.Name); err != nil {
+			return err
+		}
+	}
 	had := old.Spec.ShortNames(n.ID)
 	names := slices.DeleteFunc(append([]string{hostname}, a.Aliases...), func(x string) bool {
 		return x == "" || slices.Contains(had, strings.ToLower(x))

@@ -95,6 +95,8 @@ type world struct {
 	seen     lists // by the last look for a quiet point
 
 	routeCA *x509.CertPool // nil: not read yet
+
+	lanAddrs map[string]string // of the slots on the LAN
 }
 
 // Run does it. The error is for what kept it from being done, like a lab that does

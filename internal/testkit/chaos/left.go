@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -47,7 +48,7 @@ func (w *world) removeAll(ctx context.Context) error {
 		}
 	}
 	var svcs, tasks, nets []string
-	for _, s := range l.svcs {
+	for _, s := range slices.Concat(l.svcs, l.lan) {
 		svcs = append(svcs, s.Spec.Name)
 	}
 	for _, t := range l.tasks {
@@ -57,7 +58,7 @@ func (w *world) removeAll(ctx context.Context) error {
 			rest = append(rest, t.Name)
 		}
 	}
-	for _, n := range l.nets {
+	for _, n := range slices.Concat(l.nets, l.lanNet) {
 		if n.Name != "default" && n.Name != "host" && n.Name != "none" {
 			nets = append(nets, n.Name)
 		}

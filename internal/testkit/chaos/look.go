@@ -99,6 +99,9 @@ type lists struct {
 	nets  []netInfo
 	svcs  []svcInfo
 	tasks []taskInfo
+	// The service on the LAN and its network, which svcs and nets lack.
+	lan    []svcInfo
+	lanNet []netInfo
 }
 
 func (w *world) lists(ctx context.Context, node string) (l lists, err error) {
@@ -113,6 +116,7 @@ func (w *world) lists(ctx context.Context, node string) (l lists, err error) {
 	}
 	l.nets = slices.DeleteFunc(l.nets, func(n netInfo) bool { return isShared(n.Name) })
 	l.svcs = slices.DeleteFunc(l.svcs, func(s svcInfo) bool { return isShared(s.Spec.Name) })
+	l.takeLAN()
 	l.tasks, err = w.listTasks(ctx, node)
 	return l, err
 }

@@ -80,7 +80,7 @@ func (w *world) quiet(ctx context.Context) error {
 	if err := w.counts(ctx); err != nil {
 		return err
 	}
-	if err := w.keepClients(ctx, l); err != nil {
+	if err := errors.Join(w.keepClients(ctx, l), w.keepLAN(ctx, l)); err != nil {
 		return err
 	}
 	if err := w.checkTasks(l); err != nil {
@@ -99,7 +99,7 @@ func (w *world) quiet(ctx context.Context) error {
 	if err := w.probe(ctx, l, sorted(w.model.nodes), 20).err(); err != nil {
 		return err
 	}
-	if err := w.probeGroups(l); err != nil {
+	if err := errors.Join(w.probeGroups(l), w.probeLAN(ctx, l)); err != nil {
 		return err
 	}
 	if err := w.checkHolder(ctx); err != nil {
@@ -276,6 +276,7 @@ func (w *world) checkTasks(l lists) error {
 		held[net+" "+addr] = who
 	}
 	there := map[string][]string{} // tasks, by node
+	l.svcs = slices.Concat(l.svcs, l.lan)
 	for _, s := range l.svcs {
 		n := 0
 		for _, v := range s.VIPs {

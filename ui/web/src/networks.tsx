@@ -32,6 +32,7 @@ function networkRow(network: Network) {
             network.internal && "internal",
             network.encrypted && "encrypted",
             network.multicast && "multicast",
+            network.parent && `${network.driver} on ${network.parent}`,
           )}
         </p>
       </th>

@@ -70,6 +70,7 @@ export interface Network {
   internal?: boolean;
   encrypted?: boolean;
   multicast?: boolean;
+  parent?: string;
   deny?: boolean;
   isolated?: boolean;
   fault?: string;

@@ -214,6 +214,9 @@ const (
 	ControlListAttachedProcedure = "/shoal.v1.Control/ListAttached"
 	// ControlChangeAttachedProcedure is the fully-qualified name of the Control's ChangeAttached RPC.
 	ControlChangeAttachedProcedure = "/shoal.v1.Control/ChangeAttached"
+	// ControlConfigureNetworkProcedure is the fully-qualified name of the Control's ConfigureNetwork
+	// RPC.
+	ControlConfigureNetworkProcedure = "/shoal.v1.Control/ConfigureNetwork"
 	// ControlOfferAddressProcedure is the fully-qualified name of the Control's OfferAddress RPC.
 	ControlOfferAddressProcedure = "/shoal.v1.Control/OfferAddress"
 	// ControlChangeOwnTaskProcedure is the fully-qualified name of the Control's ChangeOwnTask RPC.
@@ -445,6 +448,8 @@ type ControlClient interface {
 	ListAttachable(context.Context, *connect.Request[v1.ListAttachableRequest]) (*connect.Response[v1.ListAttachableResponse], error)
 	ListAttached(context.Context, *connect.Request[v1.ListAttachedRequest]) (*connect.Response[v1.ListAttachedResponse], error)
 	ChangeAttached(context.Context, *connect.Request[v1.ChangeAttachedRequest]) (*connect.Response[v1.ChangeAttachedResponse], error)
+	// A node's own config-only networks. Workers may make this call, too.
+	ConfigureNetwork(context.Context, *connect.Request[v1.ConfigureNetworkRequest]) (*connect.Response[v1.ConfigureNetworkResponse], error)
 	// OfferAddress names a free address, and another one each time. It allocates nothing.
 	OfferAddress(context.Context, *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error)
 	// ChangeOwnTask stops, starts or removes a task of the calling node. Workers may call it.
@@ -942,6 +947,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("ChangeAttached")),
 			connect.WithClientOptions(opts...),
 		),
+		configureNetwork: connect.NewClient[v1.ConfigureNetworkRequest, v1.ConfigureNetworkResponse](
+			httpClient,
+			baseURL+ControlConfigureNetworkProcedure,
+			connect.WithSchema(controlMethods.ByName("ConfigureNetwork")),
+			connect.WithClientOptions(opts...),
+		),
 		offerAddress: connect.NewClient[v1.OfferAddressRequest, v1.OfferAddressResponse](
 			httpClient,
 			baseURL+ControlOfferAddressProcedure,
@@ -1039,6 +1050,7 @@ type controlClient struct {
 	listAttachable    *connect.Client[v1.ListAttachableRequest, v1.ListAttachableResponse]
 	listAttached      *connect.Client[v1.ListAttachedRequest, v1.ListAttachedResponse]
 	changeAttached    *connect.Client[v1.ChangeAttachedRequest, v1.ChangeAttachedResponse]
+	configureNetwork  *connect.Client[v1.ConfigureNetworkRequest, v1.ConfigureNetworkResponse]
 	offerAddress      *connect.Client[v1.OfferAddressRequest, v1.OfferAddressResponse]
 	changeOwnTask     *connect.Client[v1.ChangeOwnTaskRequest, v1.ChangeOwnTaskResponse]
 }
@@ -1443,6 +1455,11 @@ func (c *controlClient) ChangeAttached(ctx context.Context, req *connect.Request
 	return c.changeAttached.CallUnary(ctx, req)
 }
 
+// ConfigureNetwork calls shoal.v1.Control.ConfigureNetwork.
+func (c *controlClient) ConfigureNetwork(ctx context.Context, req *connect.Request[v1.ConfigureNetworkRequest]) (*connect.Response[v1.ConfigureNetworkResponse], error) {
+	return c.configureNetwork.CallUnary(ctx, req)
+}
+
 // OfferAddress calls shoal.v1.Control.OfferAddress.
 func (c *controlClient) OfferAddress(ctx context.Context, req *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error) {
 	return c.offerAddress.CallUnary(ctx, req)
@@ -1574,6 +1591,8 @@ type ControlHandler interface {
 	ListAttachable(context.Context, *connect.Request[v1.ListAttachableRequest]) (*connect.Response[v1.ListAttachableResponse], error)
 	ListAttached(context.Context, *connect.Request[v1.ListAttachedRequest]) (*connect.Response[v1.ListAttachedResponse], error)
 	ChangeAttached(context.Context, *connect.Request[v1.ChangeAttachedRequest]) (*connect.Response[v1.ChangeAttachedResponse], error)
+	// A node's own config-only networks. Workers may make this call, too.
+	ConfigureNetwork(context.Context, *connect.Request[v1.ConfigureNetworkRequest]) (*connect.Response[v1.ConfigureNetworkResponse], error)
 	// OfferAddress names a free address, and another one each time. It allocates nothing.
 	OfferAddress(context.Context, *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error)
 	// ChangeOwnTask stops, starts or removes a task of the calling node. Workers may call it.
@@ -2067,6 +2086,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("ChangeAttached")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlConfigureNetworkHandler := connect.NewUnaryHandler(
+		ControlConfigureNetworkProcedure,
+		svc.ConfigureNetwork,
+		connect.WithSchema(controlMethods.ByName("ConfigureNetwork")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlOfferAddressHandler := connect.NewUnaryHandler(
 		ControlOfferAddressProcedure,
 		svc.OfferAddress,
@@ -2241,6 +2266,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlListAttachedHandler.ServeHTTP(w, r)
 		case ControlChangeAttachedProcedure:
 			controlChangeAttachedHandler.ServeHTTP(w, r)
+		case ControlConfigureNetworkProcedure:
+			controlConfigureNetworkHandler.ServeHTTP(w, r)
 		case ControlOfferAddressProcedure:
 			controlOfferAddressHandler.ServeHTTP(w, r)
 		case ControlChangeOwnTaskProcedure:
@@ -2572,6 +2599,10 @@ func (UnimplementedControlHandler) ListAttached(context.Context, *connect.Reques
 
 func (UnimplementedControlHandler) ChangeAttached(context.Context, *connect.Request[v1.ChangeAttachedRequest]) (*connect.Response[v1.ChangeAttachedResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ChangeAttached is not implemented"))
+}
+
+func (UnimplementedControlHandler) ConfigureNetwork(context.Context, *connect.Request[v1.ConfigureNetworkRequest]) (*connect.Response[v1.ConfigureNetworkResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ConfigureNetwork is not implemented"))
 }
 
 func (UnimplementedControlHandler) OfferAddress(context.Context, *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error) {

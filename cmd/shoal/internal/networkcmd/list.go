@@ -49,7 +49,7 @@ func netLs(c *cli.Env) *cobra.Command {
 				return v == map[bool]string{true: "builtin", false: "custom"}[builtIn(n)]
 			},
 		},
-		Values: map[string][]string{"driver": {spec.DriverOverlay, spec.DriverBridge, spec.DriverHost, spec.DriverNull}, "scope": {"swarm", "local"}, "type": {"builtin", "custom"}},
+		Values: map[string][]string{"driver": append(slices.Clone(drivers), spec.DriverHost, spec.DriverNull), "scope": {"swarm", "local"}, "type": {"builtin", "custom"}},
 		Fields: map[string]func(network) string{"Scope": scope, "CreatedAt": func(n network) string { return output.CreatedAt(n.CreatedMs) },
 			"IPv6": func(n network) string {
 				return fmt.Sprint(slices.ContainsFunc(n.Subnets, func(s string) bool { return strings.Contains(s, ":") }))

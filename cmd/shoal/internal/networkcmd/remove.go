@@ -40,7 +40,7 @@ func netPrune(c *cli.Env) *cobra.Command {
 			}
 			var refused error // the user's own networks are removed all the same
 			for _, n := range nets {
-				if builtIn(n) || slices.ContainsFunc(slices.Collect(maps.Keys(want)), func(k string) bool {
+				if builtIn(n) || len(n.GetConfigs()) > 0 || slices.ContainsFunc(slices.Collect(maps.Keys(want)), func(k string) bool {
 					have, ok := n.Labels[k]
 					return !ok || (want[k] != "" && have != want[k])
 				}) {
@@ -80,6 +80,9 @@ func netRm(c *cli.Env) *cobra.Command {
 			return c.ForEach(args, func(ref string) error {
 				nets, _, err := c.Networks(cmd.Context(), ref)
 				if err != nil {
+					if was, wrong := c.API().RemoveWorkerConfig(cmd.Context(), ref); was {
+						return wrong
+					}
 					return err
 				}
 				_, err = c.Control().RemoveNetwork(cmd.Context(), connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: nets[0].Id}))

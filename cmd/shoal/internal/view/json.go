@@ -68,7 +68,8 @@ func ToServiceJSON(s *shoalv1.Service, nets client.Names) (ServiceJSON, error) {
 	if out.Previous != nil {
 		out.Previous.Task.RegistryAuth = ""
 	}
-	out.Spec.Update, out.Spec.Rollback = policyInForce(v.Spec.Update, v.Spec.UpdatePolicy()), policyInForce(v.Spec.Rollback, v.Spec.RollbackPolicy())
+	out.Spec.Update = policyInForce(v.Spec.Update, v.InForce(v.Spec.UpdatePolicy()))
+	out.Spec.Rollback = policyInForce(v.Spec.Rollback, v.InForce(v.Spec.RollbackPolicy()))
 	out.Canary = toCanaryJSON(v.Canary, s.Canary)
 	if u := v.Update; u != nil {
 		out.Update = &updateStatusJSON{*u, Instant(u.StartedAt), Instant(u.CompletedAt)}

@@ -108,8 +108,8 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 		}
 	}
 	if !v.Spec.Attaches() {
-		p.policy("UpdateConfig", "Update order", v.Spec.UpdatePolicy())
-		p.policy("RollbackConfig", "Rollback order", v.Spec.RollbackPolicy())
+		p.policy("UpdateConfig", "Update order", v.InForce(v.Spec.UpdatePolicy()))
+		p.policy("RollbackConfig", "Rollback order", v.InForce(v.Spec.RollbackPolicy()))
 	}
 	if t.Image != "" {
 		p.head("ContainerSpec")

@@ -2,6 +2,7 @@ package view
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/shoalnet/shoal/client"
@@ -20,8 +21,10 @@ func prettyStable(p pretty, v spec.Service, nets client.Names) {
 		p.line(0, "Stable Addresses", v.Spec.StableAddresses)
 	case v.Spec.AsksStableAddresses():
 		p.line(0, "Stable Addresses", spec.StableOn)
-	default:
+	case slices.ContainsFunc(v.Spec.Task.Mounts, func(m spec.Mount) bool { return strings.Contains(m.Source, ".Task.Slot") }):
 		p.line(0, "Stable Addresses", spec.StableOn+", because each slot has a volume")
+	default:
+		p.line(0, "Stable Addresses", spec.StableOn+", by default")
 	}
 	for _, k := range v.SlotAddrs {
 		key := "Chosen"

@@ -22,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/ingress"
 	ingressnft "github.com/shoalnet/shoal/ingress/nft"
 	"github.com/shoalnet/shoal/internal/announce/host"
+	lanhost "github.com/shoalnet/shoal/internal/lan/host"
 	multicastnft "github.com/shoalnet/shoal/internal/multicast/nft"
 	namesprocess "github.com/shoalnet/shoal/internal/names/process"
 	"github.com/shoalnet/shoal/internal/nl"
@@ -75,6 +76,9 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	cfg.Ingress, cfg.Blocked, cfg.DropRules = ports, ports.Blocked, ports.DropRules
 	cfg.Policy = policynft.New(policynft.Config{Notices: notices})
 	cfg.Multicast = &multicastnft.Kernel{Notices: notices}
+	lans := lanhost.New(cfg.Instance)
+	defer lans.Close()
+	cfg.LAN = lans
 	cfg.Tracer = walk.Walker{}
 	cfg.Flows = conntrack.Reader{}
 	cfg.Requests, cfg.RequestsFile = kernel.Reader{}, filepath.Join(runDir, "requests.json")
@@ -93,7 +97,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	cfg.NameServer = names
 	cfg.Cleanup = func() error {
 		return errors.Join(addresses.Cleanup(), os.RemoveAll(cfg.Addresses.File), proxies.Cleanup(), slots.Cleanup(),
-			names.Cleanup(), closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
+			names.Cleanup(), lans.Cleanup(), closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
 	}
 	cfg.HostRoutes = func() []netip.Prefix {
 		rs, err := nl.HostRoutes()

@@ -1,0 +1,43 @@
+package client
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// CreateNetworkConfig creates a config-only network for req.Node, or else for the agent's node, and returns its ID.
+// Unlike other networks, a worker can create that for itself.
+func (c *Client) CreateNetworkConfig(ctx context.Context, req *shoalv1.CreateNetworkRequest) (string, error) {
+	info, err := c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	if err != nil {
+		return "", err
+	}
+	self := info.Msg.GetNode()
+	if req.ConfigOnly = true; req.GetNode() == "" || req.GetNode() == self.GetName() {
+		req.Node = self.GetId()
+	}
+	if self.GetRole() != spec.RoleWorker || req.GetNode() != self.GetId() {
+		made, err := c.CreateNetwork(ctx, req)
+		return made.GetId(), err
+	}
+	resp, err := c.Control.ConfigureNetwork(ctx, connect.NewRequest(&shoalv1.ConfigureNetworkRequest{Node: self.GetId(), Create: req}))
+	if err != nil {
+		return "", err
+	}
+	return resp.Msg.GetId(), nil
+}
+
+// RemoveWorkerConfig removes a worker's own config-only network. It reports false if the agent's node is no worker, or
+// has no such network.
+func (c *Client) RemoveWorkerConfig(ctx context.Context, ref string) (bool, error) {
+	info, err := c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	if err != nil || info.Msg.GetNode().GetRole() != spec.RoleWorker {
+		return false, nil //nolint:nilerr // the caller's next request meets it again
+	}
+	_, err = c.Control.ConfigureNetwork(ctx, connect.NewRequest(&shoalv1.ConfigureNetworkRequest{Node: info.Msg.GetNode().GetId(), Remove: ref}))
+	return err == nil || connect.CodeOf(err) == connect.CodeFailedPrecondition, err
+}

@@ -1,0 +1,91 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"strconv"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// maxTaken bounds the addresses that one report can have replaced.
+const maxTaken = 256
+
+// hearLAN stores what a node's report says of its LANs, if that is new.
+func (m *Manager) hearLAN(ctx context.Context, node string, r *shoalv1.LANReport) error {
+	if r == nil || m.level() < spec.LevelLAN {
+		return nil
+	}
+	cmd := &state.ReportLAN{Node: node}
+	for _, d := range r.GetDevices()[:min(len(r.GetDevices()), spec.MaxDevices)] {
+		subnets, err := api.Prefixes("subnet", d.GetSubnets()[:min(len(d.GetSubnets()), spec.MaxDeviceSubnets)])
+		if err == nil && spec.IsDeviceName(d.GetName()) {
+			cmd.Devices = append(cmd.Devices, spec.Device{Name: d.GetName(), Subnets: subnets})
+		}
+	}
+	for _, t := range r.GetTaken()[:min(len(r.GetTaken()), maxTaken)] {
+		if a, err := api.Addrs("address", []string{t.GetAddr()}); err == nil && spec.IsID(t.GetTask()) {
+			cmd.Taken = append(cmd.Taken, state.TakenAddress{Task: t.GetTask(), Addr: a[0].WithZone("")})
+		}
+	}
+	news := false
+	m.fsm.read(func(st *state.State) { news = state.LANReports{State: st}.IsNews(cmd) })
+	if !news {
+		return nil
+	}
+	if err := m.spend(ctx, node); err != nil {
+		return err
+	}
+	_, err := m.Propose(ctx, state.Command{ReportLAN: cmd})
+	return err
+}
+
+// configOnly turns the settings of a network into the config of its node.
+func configOnly(n spec.Network) (spec.Network, error) {
+	if n.Internal || n.Policy != "" || n.ConfigFrom != "" {
+		return n, errors.New("a config-only network has only subnets and options: give the other settings to the network that uses it")
+	}
+	c := spec.NetworkConfig{Subnets: n.Subnets, Gateways: n.Gateways, IPRanges: n.IPRanges, Reserved: n.Reserved, Options: n.Options}
+	if n.MTU != 0 {
+		c.Options = map[string]string{spec.OptMTUDocker: strconv.Itoa(n.MTU)}
+		maps.Copy(c.Options, n.Options)
+	}
+	return spec.Network{ID: n.ID, Name: n.Name, Node: n.Node, Labels: n.Labels, Created: n.Created,
+		Configs: map[string]spec.NetworkConfig{n.Node: c}}, nil
+}
+
+// ConfigureNetwork creates or removes a config-only network of the calling node, which may be a worker.
+func (s *service) ConfigureNetwork(ctx context.Context, req *connect.Request[shoalv1.ConfigureNetworkRequest],
+) (*connect.Response[shoalv1.ConfigureNetworkResponse], error) {
+	node, create := req.Msg.GetNode(), req.Msg.GetCreate()
+	if node == "" {
+		return nil, invalid(errors.New("the request names no node"))
+	}
+	if err := s.m.spend(ctx, node); err != nil {
+		return nil, err
+	}
+	cmd := state.Command{RemoveNetwork: &state.RemoveNetwork{Ref: req.Msg.GetRemove(), Node: node}}
+	if create != nil {
+		// Labels would give the network to a stack.
+		if len(create.GetLabels()) > 0 {
+			return nil, invalid(errors.New("a worker can't set the labels of a network: omit them, or run this on a manager with --node"))
+		}
+		create.Node, create.ConfigOnly = node, true
+		n, err := newNetwork(create, spec.NewID())
+		if err != nil {
+			return nil, err
+		}
+		cmd = state.Command{CreateNetwork: &state.CreateNetwork{Network: n}}
+	}
+	res, err := s.m.Propose(ctx, cmd)
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&shoalv1.ConfigureNetworkResponse{Id: res.Network.ID}), nil
+}

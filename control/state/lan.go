@@ -1,0 +1,150 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/shoalnet/shoal/ipam"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// lans has the rules for the networks of macvlan and ipvlan.
+type lans struct{ s *State }
+
+// lansAmong returns those of some networks that are on the LAN.
+func lansAmong(networks map[string]*network, as []spec.NetworkAttachment) (out []*network) {
+	for _, a := range as {
+		if w := networks[a.Network]; w != nil && w.OnLAN() {
+			out = append(out, w)
+		}
+	}
+	return out
+}
+
+// checkNew checks a new network.
+func (l lans) checkNew(n spec.Network, c *CreateNetwork) error {
+	_, given, _ := spec.ParseEncrypted(n.Options)
+	switch {
+	case len(n.Subnets) == 0:
+		return fmt.Errorf("driver %s needs the subnet of the LAN: give --subnet, and --ip-range for the tasks' part of it", n.Driver)
+	case c.IPv6 && !n.Has6():
+		return errors.New("IPv6 needs the LAN's prefix: give it as a further --subnet")
+	case l.s.cluster.Encrypt && !given:
+		return fmt.Errorf("this cluster encrypts all networks, and packets on the LAN can't be: confirm that with --opt %s=false",
+			spec.OptEncrypted)
+	}
+	return spec.ValidateLANOptions(n.Driver, n.Options)
+}
+
+// blocks returns what a subnet of a new network must stay clear of. Nodes and their routes are on the LAN, too.
+func (l lans) blocks() []ipam.Block {
+	out := []ipam.Block{{Prefix: linkLocal, Reason: ipam.ByReserved, Holder: "link-local addresses"}}
+	for _, id := range slices.Sorted(maps.Keys(l.s.networks)) {
+		if w := l.s.networks[id]; !w.OnLAN() {
+			for _, sub := range w.Subnets {
+				out = append(out, ipam.Block{Prefix: sub, Reason: ipam.ByNetwork, Holder: w.Name})
+			}
+		}
+	}
+	return out
+}
+
+// checkShared lets several networks be on one LAN, if they give out different addresses.
+func (l lans) checkShared(n spec.Network) error {
+	for _, id := range slices.Sorted(maps.Keys(l.s.networks)) {
+		if w := l.s.networks[id]; w.OnLAN() && w.ID != n.ID {
+			for _, r := range givenOut(n) {
+				if slices.ContainsFunc(givenOut(w.Network), r.Overlaps) {
+					return fmt.Errorf("network %s also gives out addresses of %s: give each network an --ip-range of its own", w.Name, r)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// givenOut returns the ranges from which a network chooses addresses.
+func givenOut(n spec.Network) []netip.Prefix {
+	out := slices.Clone(n.IPRanges)
+	for _, sub := range n.Subnets {
+		if !slices.ContainsFunc(n.IPRanges, sub.Overlaps) {
+			out = append(out, sub)
+		}
+	}
+	return out
+}
+
+// checkService refuses the settings that would have no effect on a LAN.
+func (l lans) checkService(sp spec.ServiceSpec) error {
+	on := lansAmong(l.s.networks, sp.Networks)
+	for _, w := range on {
+		var why string
+		switch i := slices.IndexFunc(sp.Networks, func(a spec.NetworkAttachment) bool { return a.Network == w.ID }); {
+		case sp.Attaches():
+			why = "containers of other programs can't be attached to it: use an overlay network"
+		case len(sp.Networks[i].Addrs) > 0:
+			why = "it has no virtual IPs: choose the replica's address with --ip"
+		case len(sp.AllowFrom)+len(sp.AllowTo) > 0:
+			why = "no rules apply there: leave out --allow-from and --allow-to, or that network"
+		case sp.Egress != "" && !w.Internal:
+			why = "outgoing connections have the replicas' own addresses: leave out --egress, or that network"
+		case len(on) == len(sp.Networks) && !sp.Balance.IsZero():
+			why = "it has no virtual IP to balance: leave out the settings of the load balancer, or add an overlay network"
+		default:
+			continue
+		}
+		return failf(ErrInvalid, "service %s: network %s is on the LAN, so %s", sp.Name, w.Name, why)
+	}
+	return nil
+}
+
+// checkTask refuses a single task on a node that can't put it on its LANs.
+func (l lans) checkTask(name string, n *node, owner spec.Owner, nets []spec.NetworkAttachment) error {
+	for _, a := range nets {
+		w := l.s.networks[a.Network]
+		if !w.OnLAN() {
+			continue
+		}
+		_, has := w.Parent(n.ID, n.devices)
+		switch {
+		case owner.Foreign():
+			return failf(ErrInvalid, "task %s: a container of another program can't be attached to network %s: "+
+				"use that program's own driver %s", name, w.Name, w.Driver)
+		case a.MAC != "" && w.Driver == spec.DriverIPVLAN:
+			return failf(ErrInvalid, "task %s: on network %s all tasks have their node's MAC address: omit it, or use the driver %s",
+				name, w.Name, spec.DriverMacvlan)
+		case n.Level < spec.LevelLAN:
+			return failf(ErrLevel, "task %s: network %s needs feature level %d on node %s: upgrade Shoal there",
+				name, w.Name, spec.LevelLAN, n.Name)
+		case !has && (n.devices != nil || w.ParentNames(n.ID) == nil): // a node that is just joining has reported none
+			return failf(ErrInvalid, "task %s: node %s lacks %s, which network %s needs: add that, or use another node",
+				name, n.Name, w.ParentText(n.ID), w.Name)
+		}
+	}
+	return nil
+}
+
+// rules returns what a node needs for tasks on some networks.
+func (l lans) rules(nets []spec.NetworkAttachment) (out []rule) {
+	for _, w := range lansAmong(l.s.networks, nets) {
+		r := rule{
+			name: fmt.Sprintf("%s for network %s", w.ParentText(""), w.Name), mend: "add that on a node", lapses: true,
+			fits: func(n spec.Node) bool {
+				_, ok := w.Parent(n.ID, l.s.nodes[n.ID].devices)
+				return ok
+			},
+		}
+		// While the whole LAN is down, the tasks stay where they are.
+		for _, n := range l.s.nodes {
+			if assignable(n) && r.fits(n.Node) {
+				r.lapses = false
+				break
+			}
+		}
+		out = append(out, r)
+	}
+	return out
+}
