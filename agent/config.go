@@ -22,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/flows"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/backends"
 	"github.com/shoalnet/shoal/internal/defaults"
 	"github.com/shoalnet/shoal/internal/multicast"
 	"github.com/shoalnet/shoal/overlay"
@@ -139,6 +140,8 @@ type Config struct {
 	Sockets        fastpath.SocketDataplane // nil: the rules balance every connection
 	Policy         policy.Dataplane         // nil: everything is allowed
 	Multicast      multicast.Kernel         // nil: no network carries multicast on this node
+	Backends       backends.Kernel          // nil: the node reaches no backends outside of the cluster
+	Outside        backends.Network         // looks these up and checks them; zero: the node does neither
 	Proxy          ProxyMachine             // zero: the node serves no routes
 	Addresses      AddressMachine           // zero: the node holds no floating address
 	// VIPReason says why VIP was chosen.

@@ -40,6 +40,7 @@ func (m *member) checks() []doctor.Check {
 		checks.Services,
 		checks.Canaries,
 		checks.StableAddresses,
+		checks.Backends,
 		checks.Volumes,
 		writers.Advice{Volumes: cfg.Volumes}.Check,
 		m.images.CheckServices,

@@ -30,6 +30,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/openrequests"
+	"github.com/shoalnet/shoal/agent/internal/outside"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/plugins"
 	"github.com/shoalnet/shoal/agent/internal/proxy"
@@ -104,6 +105,7 @@ type member struct {
 	writers    *writers.Renewer
 	taskNode   *tasknode.Node
 	groups     *groups.Watcher
+	outside    *outside.Watcher
 	requests   *requestlog.Log
 	traffic    *usage.Traffic
 	images     *images.Keeper
@@ -216,6 +218,7 @@ func (m *member) start() error {
 	m.run(m.claims.Run)
 	m.run(m.claims.Keep)
 	m.run(m.groups.Run)
+	m.run(m.outside.Run)
 	return nil
 }
 

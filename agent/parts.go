@@ -24,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/openrequests"
+	"github.com/shoalnet/shoal/agent/internal/outside"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/plugins"
@@ -91,6 +92,7 @@ func (m *member) buildControl(addr netip.AddrPort) {
 				Node: node, Peer: m.peer, RaftListener: m.raft, Liveness: m.directory.Liveness, Present: paths.Present,
 				Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Log: m.log,
 				DefaultIssuer: m.cfg.DefaultIssuer, DNSCommand: m.cfg.DNSCommand, Moved: m.finder.Moved,
+				Outside: m.cfg.Outside,
 			}
 		},
 	})
@@ -113,10 +115,14 @@ func (m *member) buildNetwork(id identity.Identity) {
 		Launcher: m.cfg.NameServer, Runtime: m.cfg.Runtime, Log: m.log,
 		DNS: dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log},
 	})
+	m.outside = outside.New(outside.Config{
+		Dial: m.cfg.Outside.Dial, Assignment: m.assigned.Get, Changed: func() { m.data.Wake(); m.reports.Wake() },
+	})
 	m.data = dataplane.New(dataplane.Config{
 		Self: id.NodeID, Instance: m.cfg.Instance, Overlay: m.cfg.Overlay, VIP: m.cfg.VIP, Ingress: m.cfg.Ingress,
 		FastPath: m.cfg.FastPath, Sockets: m.cfg.Sockets, Policy: m.cfg.Policy, Proxy: m.proxy.Plane, Names: m.dns.Plane,
 		Multicast: m.cfg.Multicast, Watch: m.cfg.WatchKernel, Poll: m.cfg.Poll, Sources: sources{m}, Log: m.log,
+		Backends: m.cfg.Backends, Checks: m.outside,
 		OnPass: func(plane string, p reconcile.Pass) {
 			m.metrics.Passed(plane, p)
 			m.encryption.Observed()

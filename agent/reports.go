@@ -40,6 +40,7 @@ func (m *member) reported() report.Node {
 			m.address.Report,
 			m.paths.Report,
 			m.addresses.Report,
+			m.outside.Report,
 		},
 		Reported: func(req *shoalv1.ReportRequest, resp *shoalv1.ReportResponse) {
 			m.mover.Changed(resp.VolumesIndex)
@@ -53,5 +54,5 @@ func (m *member) reported() report.Node {
 // applied waits until the kernel follows an assignment.
 func (m *member) applied(ctx context.Context, a *assignment.Assignment) error {
 	m.hear(ctx, a.Everywhere())
-	return m.data.Applied(ctx)
+	return m.outside.Applied(ctx, m.data.Applied)
 }

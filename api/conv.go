@@ -350,7 +350,7 @@ func Service(s spec.Service, running int) *shoalv1.Service {
 	if s.Previous != nil {
 		out.PreviousSpec = ServiceSpec(*s.Previous)
 	}
-	out.Canary = Canary(s.Canary)
+	out.Canary, out.Outside = Canary(s.Canary), Outside(s.Outside)
 	if u := s.Update; u != nil {
 		out.UpdateStatus = &shoalv1.UpdateStatus{State: u.State, StartedAtMs: u.StartedAt, CompletedAtMs: u.CompletedAt, Message: u.Message, Since: u.Since,
 			Cause: Cause(u.Cause)}
@@ -379,6 +379,9 @@ func ToService(s *shoalv1.Service) (spec.Service, error) {
 	}
 	out.Update = ToUpdateStatus(s.GetUpdateStatus())
 	if out.Canary, err = ToCanary(s.GetCanary()); err != nil {
+		return out, err
+	}
+	if out.Outside, err = ToOutside(s.GetOutside()); err != nil {
 		return out, err
 	}
 	out.Stable, out.StableByDefault = s.GetStable(), s.GetStableByDefault()

@@ -35,6 +35,7 @@ func plainServiceSpec(in *spec.ServiceSpec) *shoalv1.ServiceSpec {
 		OnMissingVolume:  in.OnMissingVolume,
 		Egress:           in.Egress,
 		StableAddresses:  in.StableAddresses,
+		Backends:         in.Backends,
 	}
 }
 
@@ -64,6 +65,7 @@ func toPlainServiceSpec(in *shoalv1.ServiceSpec) spec.ServiceSpec {
 		OnMissingVolume:  in.GetOnMissingVolume(),
 		Egress:           in.GetEgress(),
 		StableAddresses:  in.GetStableAddresses(),
+		Backends:         in.GetBackends(),
 	}
 }
 

@@ -128,6 +128,9 @@ func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 		t.canary, t.back = nil, false
 		return Convergence{Line: now.Line, Busy: true, Verdict: now.Line}, nil
 	}
+	if len(s.GetSpec().GetBackends()) > 0 {
+		return t.lookAtBackends(s, tasks)
+	}
 	tasks, canaries := withoutCanary(s, tasks)
 	sp, update, want := s.GetSpec(), s.GetUpdateStatus(), Desired(s)
 	name, stale := sp.GetName(), int(s.Stale)
@@ -146,12 +149,14 @@ func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 	} else if complete > 0 {
 		now.Line += fmt.Sprintf(", %d complete", complete)
 	}
-	there = there && extra+stale+rewiring+canaries == 0
+	leaving := leavingBackends(s)
+	now.Busy = now.Busy || there && leaving > 0
+	there = there && extra+stale+rewiring+canaries+leaving == 0
 	for _, part := range []struct {
 		n    int
 		what string
 	}{{stale, "to be replaced"}, {rewiring, "being rewired"}, {extra, "stopping"},
-		{canaries, "of the canary changing"}} {
+		{canaries, "of the canary changing"}, {leaving, "outside draining"}} {
 		if part.n > 0 {
 			now.Line += fmt.Sprintf(", %d %s", part.n, part.what)
 		}
@@ -170,15 +175,7 @@ func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 	} else if err := updateOutcome(update, t.back); err != nil && extra == 0 && !ranOnce {
 		return now, fmt.Errorf("%w (%s): see 'shoal svc ps %s'", err, now.Line, name)
 	}
-	settled := !active && there
-	if t.up.IsZero() || !settled {
-		t.up = time.Now()
-	}
-	if settled && len(s.Behind) > 0 {
-		now.Line += ", not followed yet by " + strings.Join(s.Behind, ", ")
-		settled = time.Since(t.up) > followTimeout
-	}
-	if settled {
+	if t.followed(s, &now, !active && there) {
 		return Convergence{Line: now.Line, Done: true, Faults: s.Faults}, nil
 	}
 	stopped := func(t *shoalv1.Task) bool { return Ended(t) && t.Desired != spec.DesiredRunning } // its slot begins anew
@@ -195,6 +192,19 @@ func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 			name, limit, now.Line, last.Name, last.GetStatus().GetState(), last.GetStatus().GetMessage(), name)
 	}
 	return now, nil
+}
+
+// followed reports whether a service is settled, and all nodes follow it or have had their time. It adds the others to
+// the line.
+func (t *Tracker) followed(s *shoalv1.Service, now *Convergence, settled bool) bool {
+	if t.up.IsZero() || !settled {
+		t.up = time.Now()
+	}
+	if settled && len(s.GetBehind()) > 0 {
+		now.Line += ", not followed yet by " + strings.Join(s.GetBehind(), ", ")
+		return time.Since(t.up) > followTimeout
+	}
+	return settled
 }
 
 // Current reports whether a task was made from the spec that its service has now. Leaders
@@ -330,7 +340,7 @@ func wired(t *shoalv1.Task) bool {
 // Desired is how many tasks a service should have now. Leaders of before there were
 // modes do not say.
 func Desired(s *shoalv1.Service) int {
-	if cmp.Or(s.GetSpec().GetMode(), spec.ModeReplicated) == spec.ModeReplicated && len(s.GetSpec().GetAttach()) == 0 {
+	if cmp.Or(s.GetSpec().GetMode(), spec.ModeReplicated) == spec.ModeReplicated && len(s.GetSpec().GetAttach())+len(s.GetSpec().GetBackends()) == 0 {
 		return int(s.GetSpec().GetReplicas())
 	}
 	return int(s.GetDesired())

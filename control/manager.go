@@ -23,11 +23,13 @@ import (
 	"github.com/shoalnet/shoal/control/internal/canary"
 	"github.com/shoalnet/shoal/control/internal/leases"
 	"github.com/shoalnet/shoal/control/internal/once"
+	"github.com/shoalnet/shoal/control/internal/outside"
 	"github.com/shoalnet/shoal/control/internal/reach"
 	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/backends"
 	"github.com/shoalnet/shoal/internal/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
@@ -102,6 +104,8 @@ type ManagerConfig struct {
 	DefaultIssuer string
 	// DNSCommand is the program that sets the records of DNS challenges; empty: there is none.
 	DNSCommand string
+	// Outside is how the leader looks up and checks backends; zero: it does neither.
+	Outside backends.Network
 }
 
 // RaftDir is where a manager keeps raft's log and snapshots.
@@ -125,6 +129,7 @@ type Manager struct {
 	certificates *routecerts.Keeper
 	leases       *leases.Keeper
 	reach        *reach.Keeper
+	outside      *outside.Keeper
 
 	watching atomic.Int64 // streams of Watch
 
@@ -179,6 +184,8 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m.leases = leases.New(leases.Config{Read: m.fsm.read, Propose: m.Propose, Confirm: m.confirm, Log: cfg.Log})
 	m.reach = reach.New(reach.Config{Read: m.fsm.read, Propose: m.Propose, Alive: m.alive, Log: cfg.Log,
 		Warm: func(nodes int) time.Duration { return (ReportPace(nodes) + 4) * cfg.Tuning.Alive }})
+	m.outside = outside.New(outside.Config{Network: cfg.Outside, Read: m.fsm.read, Changed: m.fsm.next, Propose: m.Propose,
+		Behind: m.behind, Log: cfg.Log})
 	var err error
 	if m.store, err = openStore(cfg); err != nil {
 		return nil, err
@@ -426,6 +433,7 @@ func (m *Manager) lead(ctx context.Context) {
 	wg.Go(func() { herald.run(ctx) })
 	wg.Go(func() { m.monitor(ctx, now) })
 	wg.Go(func() { m.reach.Lead(ctx) })
+	wg.Go(func() { m.outside.Lead(ctx) })
 	wg.Go(func() { m.leases.Lead(ctx, term) })
 	wg.Go(func() { once.Forget(ctx, m.fsm.read, m.Propose) })
 	wg.Go(func() { m.judgeCanaries(ctx) })

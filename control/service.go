@@ -294,6 +294,8 @@ func (s *service) serviceInfo(st *state.State, v spec.Service, faults map[string
 	}
 	if v.Spec.Attaches() {
 		countBackends(st, w)
+	} else if v.Spec.HasBackends() {
+		countOutside(v, w)
 	}
 	return w
 }
@@ -639,6 +641,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	s.m.follows(r.Node, r.Applied)
 	s.m.failing(r.Node, bounded(r.Faults))
 	s.m.finds(r.Node, r.Findings)
+	s.m.outside.Hear(r.Node, r.GetReachedBackends())
 	s.m.countsCanaries(r.Node, r.CanaryCounts)
 	s.m.managing(r.Node, r.ManagerReady)
 	s.m.showing(r.Node, r.CertificateRoot)

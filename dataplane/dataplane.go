@@ -22,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/backends"
 	"github.com/shoalnet/shoal/internal/multicast"
 	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -62,6 +63,9 @@ type Config struct {
 	Policy   policy.Dataplane         // nil: everything is allowed
 	// Multicast is nil if no network carries multicast on this node.
 	Multicast multicast.Kernel
+	// Backends is nil if the node reaches no servers outside of the cluster. Otherwise it needs Checks.
+	Backends backends.Kernel
+	Checks   Checks
 	// Proxy makes the loop of the proxy's plane. If it is nil or returns nil, the node serves no routes.
 	Proxy func(reconcile.Options) ProxyLoop
 	// Names makes the loop that passes what Sources.Names got to another process. It may be nil, or return nil.
@@ -125,6 +129,8 @@ type Dataplane struct {
 	Policy   *Loop[policy.State]
 	// Multicast is nil without Config.Multicast.
 	Multicast *Loop[multicast.State]
+	// Backends is nil without Config.Backends.
+	Backends *Loop[backends.State]
 
 	cfg      Config
 	planes   []Plane // the overlay first
@@ -148,6 +154,7 @@ type made struct {
 	heard       heard
 	leavers     leavers
 	tenures     tenures
+	outside     outside
 	sockets     map[string]socketServers // by network
 	egresses    egresses
 	view, shown *spec.View // nil: none yet
@@ -191,6 +198,11 @@ func New(cfg Config) *Dataplane {
 		d.Multicast = newLoop(part[multicast.State]{"multicast", multicast.Desired, multicast.Reads, d.readsMulticast},
 			multicast.Target{Kernel: cfg.Multicast}, options(len(d.planes)))
 		d.planes = append(d.planes, d.Multicast)
+	}
+	if cfg.Backends != nil {
+		d.Backends = newLoop(part[backends.State]{"backends", d.desiredBackends, spec.ChangedSelf | spec.ChangedNetworks | spec.ChangedServices, d.readsBackends},
+			&backends.Target{Kernel: cfg.Backends}, options(len(d.planes)))
+		d.planes = append(d.planes, d.Backends)
 	}
 	if cfg.Proxy != nil {
 		if loop := cfg.Proxy(options(len(d.planes))); loop != nil {
@@ -269,7 +281,7 @@ func (d *Dataplane) Run(ctx context.Context, g Gossip) {
 			default:
 			}
 		}
-		gone.add(d.compose())
+		gone.add(d.compose(ctx))
 		gone.add(d.made.tenures.takeMoved())
 	}
 }
@@ -325,12 +337,13 @@ func (d *Dataplane) readsMulticast(c overlay.Change) bool {
 }
 
 func (d *Dataplane) readsWires(c overlay.Change) bool {
-	return d.readsAll(c) || !d.readsVIPs(c) && !d.readsPorts(c) && !d.readsPolicy(c) && !d.readsSlots(c) && !d.readsMulticast(c)
+	return d.readsAll(c) || !d.readsVIPs(c) && !d.readsPorts(c) && !d.readsPolicy(c) && !d.readsSlots(c) && !d.readsMulticast(c) &&
+		!d.readsBackends(c)
 }
 
 // compose composes a View and passes it to DNS and the planes. It returns the virtual IPs that
 // were removed.
-func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
+func (d *Dataplane) compose(ctx context.Context) (gone map[string][]netip.Addr) {
 	var ticket uint64
 	d.progress.update(func(p *progress) { ticket = p.requested })
 	wakes, src := d.wakes.Load(), d.cfg.Sources
@@ -346,6 +359,7 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 		standIn: standIns, verdicts: verdicts, managers: &d.made.managers, heard: &d.made.heard,
 		leavers: &d.made.leavers, tenures: &d.made.tenures,
 	})
+	d.addOutside(ctx, v)
 	if v.Complete {
 		d.waited.Store(true) // don't wait for nodes that join later
 	}
@@ -374,7 +388,7 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 		if p.held = !p.routed; !p.held {
 			var n int
 			shown, n = hold(v, p.unrouted)
-			p.held = n > 0
+			shown, p.held = d.made.outside.fallBack(shown, p.unrouted), n > 0
 		}
 		d.view.Store(shown)
 		// Until the first complete View, the name server keeps what it has, or lets queries wait.

@@ -80,6 +80,7 @@ func (m *Memo) Update(v *spec.View, changed spec.Change, networks map[string]boo
 			m.remotes[id].update(&m.routes, now, n, m.moved(now, was, n, vips))
 		}
 		s.nextHops(v, n, m.remotes[id])
+		s.outside(now, n)
 	}
 	m.view = now
 	same := !anew && s.Set.Alike(m.others)

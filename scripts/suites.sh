@@ -129,7 +129,7 @@ declare -A topics=(
   [data]='data datamembers dataunpinned stableclusters'
   [docker]='differential docker dockernode dockerterminal'
   [faults]='calm chaos files large names readdress service'
-  [network]='attack causes compare fastpath firewalladvice flood multicast scenes sceneupgrade sockets stable'
+  [network]='attack causes compare fastpath firewalladvice flood multicast outside scenes sceneupgrade sockets stable'
   [routes]='canary proxy routecerts routeorders'
   [door]='door'
 )
@@ -233,7 +233,7 @@ suite_vm-long() {
         'overlay/vxlan:TestEncrypted';;
     rest)
       slow guests vm-long \
-        'integration:TestLimits TestContainersInGuest TestMulticast' \
+        'integration:TestLimits TestContainersInGuest TestMulticast TestBackendsOutside' \
         'fastpath/tc:TestOnePortAgain TestResets TestSockets TestReplicaIsGone TestReplicaGoesWhileConnecting:^(busy|at_once|other=1)$' \
         -- \
         'vip/ipvs' \

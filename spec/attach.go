@@ -50,6 +50,8 @@ func ValidateSelectors(selectors []string) error {
 // validateProgram checks what the service runs, or that it runs nothing.
 func (s ServiceSpec) validateProgram() error {
 	switch t := s.Task; {
+	case s.HasBackends():
+		return s.validateBackends()
 	case !s.Attaches():
 		return t.Validate()
 	case t.Image != "" || t.Health != nil || len(t.Command)+len(t.Env)+len(t.Secrets)+len(t.Configs)+len(t.Mounts) > 0:

@@ -180,6 +180,8 @@ func (s ServiceSpec) ValidateCanary() error {
 		return errors.New("a job takes no connections to share: update it without a canary")
 	case s.Attaches():
 		return errors.New("it runs no program of its own: update its containers where they are started")
+	case s.HasBackends():
+		return errors.New("its backends are outside of the cluster: update it without a canary")
 	case s.EndpointMode == EndpointModeDNSRR:
 		return errors.New("with endpoint mode dnsrr its clients choose the replica: use endpoint mode vip")
 	case port >= 0:

@@ -26,6 +26,7 @@ const (
 	Exposed  Trait = iota // it has ports, routes or an egress address
 	Guarded               // it has rules for its connections
 	Weighted              // it has a canary, or weights or preferences among its replicas
+	Backed                // it has servers outside of the cluster
 	traits
 )
 
@@ -35,6 +36,8 @@ func (t Trait) of(s *Service) bool {
 		return s.Ingress != "" || len(s.Ports)+len(s.Spec.Ports)+len(s.Spec.Routes) > 0 || s.Spec.Egress != ""
 	case Guarded:
 		return s.Spec.Ruled()
+	case Backed:
+		return s.Outside != nil
 	}
 	return s.Canary != nil || s.Spec.Balance.Weight != "" || len(s.Spec.Balance.Prefer) > 0
 }

@@ -246,6 +246,8 @@ type ServiceSpec struct {
 	// StableAddresses is StableOn if each slot keeps its addresses for as long as it exists, and StableOff if not.
 	// Empty: see [Service.StableByDefault].
 	StableAddresses string `json:"stable_addresses,omitempty" level:"18"`
+	// Backends are servers outside of the cluster, as HOST:PORT, that take the place of replicas; see [ParseBackend].
+	Backends []string `json:"backends,omitempty" level:"19"`
 }
 
 // MaxDocker is the most bytes of [ServiceSpec.Docker].
@@ -324,7 +326,7 @@ func (s ServiceSpec) Clone() ServiceSpec {
 	s.Spread, s.Platforms = slices.Clone(s.Spread), slices.Clone(s.Platforms)
 	s.Labels, s.Constraints, s.Task = maps.Clone(s.Labels), slices.Clone(s.Constraints), s.Task.Clone()
 	s.Networks, s.Ports = cloneAttachments(s.Networks), slices.Clone(s.Ports)
-	s.Routes = slices.Clone(s.Routes)
+	s.Routes, s.Backends = slices.Clone(s.Routes), slices.Clone(s.Backends)
 	s.Update, s.Rollback = s.Update.clone(), s.Rollback.clone()
 	s.AllowFrom, s.AllowTo = slices.Clone(s.AllowFrom), slices.Clone(s.AllowTo)
 	s.Balance.Prefer, s.Attach = slices.Clone(s.Balance.Prefer), slices.Clone(s.Attach)
@@ -591,6 +593,8 @@ type Service struct {
 	SlotAddrs []SlotAddrs `json:"slot_addrs,omitempty" level:"18"`
 	// StableByDefault is set if the service was created with a volume for each slot, when all nodes knew stable addresses.
 	StableByDefault bool `json:"stable_by_default,omitempty" level:"18"`
+	// Outside has the servers of Spec.Backends, and those of former backends that still drain; nil: none.
+	Outside *Outside `json:"outside,omitempty" level:"19"`
 }
 
 // Ingresses returns Ingress and MoreIngress, or nothing if the service has no Ingress.
@@ -617,7 +621,7 @@ func (s Service) Clone() Service {
 		u := *s.Update
 		s.Update = &u
 	}
-	s.Canary = s.Canary.Clone()
+	s.Canary, s.Outside = s.Canary.Clone(), s.Outside.Clone()
 	s.Names.Private, s.Names.Kept = slices.Clone(s.Names.Private), slices.Clone(s.Names.Kept)
 	s.VIPs, s.Ports = slices.Clone(s.VIPs), slices.Clone(s.Ports)
 	for i := range s.VIPs {

@@ -66,7 +66,7 @@ func (p *Plan) image(ctx context.Context, v Service, is *shoalv1.Service, auth s
 	if same && (p.settings.Resolve == ResolveChanged || p.settings.Resolve == ResolveNever) {
 		return present, ""
 	}
-	if p.settings.Resolve == ResolveNever || strings.Contains(image, "@") {
+	if image == "" || p.settings.Resolve == ResolveNever || strings.Contains(image, "@") {
 		return image, ""
 	}
 	r, ok := p.images[image]

@@ -44,6 +44,7 @@ func shoalOptions(s *spec.ServiceSpec) []shoalOption {
 		wordOption("writer-lease", &s.Task.WriterLease, parseWriterLease),
 		wordOption("stable-addresses", &s.StableAddresses, parseStable),
 		wordOption("egress", &s.Egress, func(name string) (string, error) { return name, spec.ValidateAddressName(name) }),
+		listOption(backendsKey, &s.Backends, parseBackends),
 		floatingPortsOption(s),
 	}
 }

@@ -531,7 +531,7 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 		return out, nil, err
 	}
 	auth := ""
-	if p.settings.Auth != nil {
+	if p.settings.Auth != nil && posted.TaskTemplate.ContainerSpec.Image != "" {
 		if auth, err = p.settings.Auth(posted.TaskTemplate.ContainerSpec.Image); err != nil {
 			return out, nil, err
 		}

@@ -36,7 +36,7 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 		}
 		return fmt.Errorf("%s: service %s: %w", f.sources.Place(path...), s.Name, err)
 	}
-	if s.Image == "" {
+	if s.Image == "" && !hasBackends(s) {
 		if s.Build != nil {
 			return out, located(wrong("build", "it has no image: build it, push or load it, and name it with 'image:'"))
 		}
@@ -45,6 +45,9 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 	d := types.DeployConfig{}
 	if s.Deploy != nil {
 		d = *s.Deploy
+	}
+	if s.Image == "" && d.Replicas == nil && s.Scale == nil {
+		d.Replicas = new(0) // it has only backends
 	}
 	c := &swarm.ContainerSpec{Image: tagged(s.Image), Command: s.Entrypoint, Args: s.Command, Hostname: s.Hostname, Labels: stackLabels(stack, s.Labels), Dir: s.WorkingDir, User: s.User, Groups: s.GroupAdd,
 		StopGracePeriod: duration(s.StopGracePeriod), StopSignal: s.StopSignal, TTY: s.Tty, OpenStdin: s.StdinOpen, ReadOnly: s.ReadOnly, Privileges: &swarm.Privileges{},

@@ -78,7 +78,9 @@ func (c Cluster) unpublished(p *Path, node string, req *shoalv1.TraceRequest) {
 	}
 	here := slices.DeleteFunc(c.running(s.Id), func(t *shoalv1.Task) bool { return c.nodeName(t.Node) != node })
 	why, hint := "it has no replica there", "connect to a node that 'shoal svc ps "+s.Spec.Name+"' lists, or publish the port in mode ingress"
-	if len(here) > 0 {
+	if len(s.GetSpec().GetBackends()) > 0 {
+		why, hint = noBackend(s, node)
+	} else if len(here) > 0 {
 		why, hint = c.whyNone(s, here)
 	}
 	p.Verdict, p.Hint = fmt.Sprintf("refused at %s: service %s publishes port %d in mode %s, and %s", node, s.Spec.Name, port.Published, port.Mode, why), hint
@@ -101,7 +103,12 @@ func (c Cluster) fault(p *Path, node string, s *shoalv1.Service, port *shoalv1.P
 // noReplica explains why a virtual IP refuses connections.
 func (c Cluster) noReplica(p *Path, s *shoalv1.Service, node string) {
 	why, hint := c.whyNone(s, c.running(s.Id))
-	p.Verdict = fmt.Sprintf("refused at %s: the virtual IP of %s has no replica behind it: %s", node, s.Spec.Name, why)
+	kind := "replica"
+	if len(s.GetSpec().GetBackends()) > 0 {
+		kind = "backend"
+		why, hint = noBackend(s, node)
+	}
+	p.Verdict = fmt.Sprintf("refused at %s: the virtual IP of %s has no %s behind it: %s", node, s.Spec.Name, kind, why)
 	p.Hint, p.To, p.Cause = hint, s.Spec.Name, cause.New(cause.NoReplica)
 }
 

@@ -175,9 +175,9 @@ func (c Cluster) byEntry(
 		res.Reaches, res.Verdict = true, fmt.Sprintf("the proxy redirects to %s (by %s, route %s)", o.Redirect+o.RedirectTo, e.name, name)
 		return &res, nil
 	}
-	tasks := c.running(route.GetServiceId())
-	for _, t := range tasks[:min(len(tasks), maxPaths)] {
-		req := &shoalv1.TraceRequest{Protocol: spec.TCP, Src: first.source, SrcPort: 40000, Replica: t.GetId(),
+	receivers := c.receivers(route.GetServiceId())
+	for _, id := range receivers[:min(len(receivers), maxPaths)] {
+		req := &shoalv1.TraceRequest{Protocol: spec.TCP, Src: first.source, SrcPort: 40000, Replica: id,
 			DstPort: route.GetRoute().GetPort()}
 		p, err := c.follow(ctx, e.node.GetId(), req, end{}, &balanced{})
 		if err != nil {
@@ -190,7 +190,10 @@ func (c Cluster) byEntry(
 	}
 	if len(res.Paths) == 0 {
 		why, hint := c.whyNone(&shoalv1.Service{Id: route.GetServiceId(),
-			Spec: &shoalv1.ServiceSpec{Name: route.GetService()}}, tasks)
+			Spec: &shoalv1.ServiceSpec{Name: route.GetService()}}, c.running(route.GetServiceId()))
+		if s := c.service(route.GetServiceId()).svc; len(s.GetSpec().GetBackends()) > 0 {
+			why, hint = noBackend(s, node)
+		}
 		res.Paths = []Path{{To: route.GetService(), Steps: first.Steps, Hint: hint, Cause: cause.New(cause.NoReplica),
 			Verdict: fmt.Sprintf("the proxy of %s answers 503 for service %s: %s", node, route.GetService(), why)}}
 	}

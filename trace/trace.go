@@ -67,8 +67,9 @@ type Path struct {
 	// Cause says why the packet doesn't arrive.
 	Cause spec.Cause `json:"cause,omitzero"`
 
-	reached string // the receiver, as the verdict names it
-	source  string // the packet's source address at its end
+	reached   string // the receiver, as the verdict names it
+	backendOf string // the name of the service, if the receiver is a server outside of the cluster
+	source    string // the packet's source address at its end
 }
 
 // reach gives a path the verdict that its packet arrives.
@@ -425,7 +426,7 @@ func (c Cluster) spread(ctx context.Context, res Result, on string, req *shoalv1
 	if dst.svc == nil {
 		for _, p := range res.Paths {
 			if name, _, ok := strings.Cut(p.To, "."); ok {
-				label = name // of a published port, or a virtual IP
+				label = cmp.Or(p.backendOf, name) // of a published port, or a virtual IP
 			}
 		}
 	}
@@ -613,6 +614,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 			if p.Reaches = resp.Tunnel == nil; p.Reaches {
 				p.Verdict = c.leaves(node, resp)
 				c.astray(&p, node, to)
+				c.toBackend(&p, node, req, resp)
 			} else {
 				p.Verdict = fmt.Sprintf("dropped: %s sends to %s by VXLAN, which is the address of no node", node, to)
 			}
@@ -676,7 +678,13 @@ func (c Cluster) owner(addr, other string) string {
 }
 
 // sum writes the verdict of all paths to the replicas of a service: what fails comes first.
-func (r *Result) sum(label string) { r.sumUp("replicas", label) }
+func (r *Result) sum(label string) {
+	if slices.ContainsFunc(r.Paths, func(p Path) bool { return p.backendOf != "" }) {
+		r.sumUp("backends", label)
+	} else {
+		r.sumUp("replicas", label)
+	}
+}
 
 // sumUp is sum for receivers of some kind.
 func (r *Result) sumUp(kind, label string) {

@@ -39,7 +39,7 @@ type serviceRow struct {
 	Running  int               `json:"running"`
 	Stale    int               `json:"stale,omitempty"`    // to be replaced by an update
 	Done     int               `json:"done,omitempty"`     // of a job
-	Image    string            `json:"image,omitempty"`    // or the program
+	Image    string            `json:"image,omitempty"`    // or the program, or the backends
 	Ports    []string          `json:"ports,omitempty"`    // published
 	Networks []string          `json:"networks,omitempty"` // IDs
 	Update   *updateRow        `json:"update,omitempty"`
@@ -104,6 +104,9 @@ func toService(s *shoalv1.Service) serviceRow {
 	sp := s.GetSpec()
 	r := serviceRow{Name: sp.GetName(), Mode: cmp.Or(sp.GetMode(), spec.ModeReplicated), Want: client.Desired(s), Running: int(s.Running), Stale: int(s.Stale),
 		Image: program(sp.GetTask()), Guarded: len(sp.GetAllowFrom())+len(sp.GetAllowTo()) > 0, Version: s.Version}
+	if backends := sp.GetBackends(); len(backends) > 0 {
+		r.Image = prose.Short("outside: " + strings.Join(backends, ", "))
+	}
 	r.Stack = spec.StackOf(sp.GetLabels())
 	r.Canary, r.Routed = toCanary(s), len(sp.GetRoutes()) > 0
 	if u := s.UpdateStatus; u != nil {

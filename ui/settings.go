@@ -11,6 +11,7 @@ import (
 	shellquote "github.com/kballard/go-shellquote"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/prose"
 )
 
@@ -31,6 +32,7 @@ func settings(svc *shoalv1.Service) []setting {
 			out = append(out, setting{name, values})
 		}
 	}
+	add("Backends", each(client.Backends(svc), backendText)...)
 	add("Image", ct.GetImage())
 	add("Entry point", shellquote.Join(ct.GetEntrypoint()...))
 	add("Command", shellquote.Join(task.GetCommand()...))
@@ -59,6 +61,10 @@ func settings(svc *shoalv1.Service) []setting {
 	add("Labels", pairs(sp.GetLabels())...)
 	add("Labels of tasks", pairs(task.GetLabels())...)
 	return out
+}
+
+func backendText(b client.Backend) string {
+	return strings.TrimSuffix(b.String()+", "+b.State+": "+b.Message, ": ")
 }
 
 // maxSlots bounds the stable addresses that the page lists.

@@ -38,19 +38,20 @@ type Command struct {
 	ConnectNetwork    *ConnectNetwork    `json:"connect_network,omitempty"`
 	DisconnectNetwork *DisconnectNetwork `json:"disconnect_network,omitempty"`
 
-	CreateService *CreateService `json:"create_service,omitempty"`
-	UpdateService *UpdateService `json:"update_service,omitempty"`
-	JudgeCanary   *JudgeCanary   `json:"judge_canary,omitempty" level:"11"`
-	RemoveService *RemoveService `json:"remove_service,omitempty"`
-	CreateTask    *CreateTask    `json:"create_task,omitempty"`
-	StopTask      *StopTask      `json:"stop_task,omitempty"`
-	UpsertNode    *UpsertNode    `json:"upsert_node,omitempty"`
-	UpdateNode    *UpdateNode    `json:"update_node,omitempty"`
-	SetNodeStatus *SetNodeStatus `json:"set_node_status,omitempty"`
-	SetCutOff     *SetCutOff     `json:"set_cut_off,omitempty" level:"15"`
-	RemoveNode    *RemoveNode    `json:"remove_node,omitempty"`
-	ReportTasks   *ReportTasks   `json:"report_tasks,omitempty"`
-	Schedule      *Schedule      `json:"schedule,omitempty"`
+	CreateService   *CreateService   `json:"create_service,omitempty"`
+	UpdateService   *UpdateService   `json:"update_service,omitempty"`
+	JudgeCanary     *JudgeCanary     `json:"judge_canary,omitempty" level:"11"`
+	ObserveBackends *ObserveBackends `json:"observe_backends,omitempty" level:"19"`
+	RemoveService   *RemoveService   `json:"remove_service,omitempty"`
+	CreateTask      *CreateTask      `json:"create_task,omitempty"`
+	StopTask        *StopTask        `json:"stop_task,omitempty"`
+	UpsertNode      *UpsertNode      `json:"upsert_node,omitempty"`
+	UpdateNode      *UpdateNode      `json:"update_node,omitempty"`
+	SetNodeStatus   *SetNodeStatus   `json:"set_node_status,omitempty"`
+	SetCutOff       *SetCutOff       `json:"set_cut_off,omitempty" level:"15"`
+	RemoveNode      *RemoveNode      `json:"remove_node,omitempty"`
+	ReportTasks     *ReportTasks     `json:"report_tasks,omitempty"`
+	Schedule        *Schedule        `json:"schedule,omitempty"`
 
 	RotateToken   *RotateToken   `json:"rotate_token,omitempty"`
 	RotateRoot    *RotateRoot    `json:"rotate_root,omitempty"`

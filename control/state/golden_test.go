@@ -253,6 +253,11 @@ func everyKind(c *cluster) {
 		c.service(members)
 		c.settle()
 	}
+	if c.level >= 19 {
+		outside := svcSpec("outside", 0)
+		outside.Backends = []string{"192.0.2.7:5432"}
+		c.observe(c.service(outside).ID, func(o *spec.Outside) { o.Servers[0].Health = spec.BackendUp })
+	}
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {

@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 18
+const Level = 19
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -48,6 +48,7 @@ var Levels = []string{
 	17: "options of routes; trusted proxies; DNS challenges; orders that outlast a leader; routes that move in one step; " +
 		"stack files end canaries; the time of a failover",
 	18: "addresses that stay with their slots; networks with multicast",
+	19: "backends outside of the cluster",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.

@@ -193,7 +193,7 @@ func (s *State) createReplica(v *service, op ScheduleOp, now int64) bool {
 		return false
 	}
 	whole := s.services[v.ID]
-	if v.replacesListener(op.Slot) || v.isCanary && whole.listens() {
+	if v.replacesListener(op.Slot) || v.Outside != nil || v.isCanary && whole.listens() {
 		t.ListenWithin = v.Spec.ListenWithin()
 	}
 	for _, a := range v.Spec.Networks {

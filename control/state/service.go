@@ -59,11 +59,16 @@ func (s *State) createService(c *CreateService) Result {
 		return Result{Err: err}
 	}
 	ports, ingress, err := s.ports(v.Service, sp)
+	var servers *spec.Outside
+	if err == nil {
+		servers, err = s.outside.prepare(v, sp, &u)
+	}
 	if err != nil {
 		u.run()
 		return Result{Err: err}
 	}
 	s.services[v.ID] = v
+	s.outside.set(v, servers)
 	s.slotAddrs().begin(v, s.rules)
 	s.slotAddrs().follow(v)
 	nameScopes{s}.follow(v, spec.ServiceSpec{})
@@ -171,7 +176,7 @@ func (s *State) updateService(c *UpdateService) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	if c.Version != 0 && c.Version != v.Version {
+	if c.Version != 0 && !v.hadSpecAt(c.Version) {
 		return Result{Err: failf(ErrConflict, "service %s was changed by another command in the meantime: check it with 'shoal svc inspect' and try again", v.Spec.Name)}
 	}
 	if c.Rebalance {
@@ -266,6 +271,10 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 		return err
 	}
 	ports, ingress, err := s.ports(v.Service, sp)
+	var servers *spec.Outside
+	if err == nil {
+		servers, err = s.outside.prepare(v, sp, &u)
+	}
 	if err == nil {
 		err = s.rewireAll(v, sp, &u)
 	}
@@ -286,6 +295,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	s.touch(v.Spec.Networks)
 	s.touch(sp.Networks)
 	v.Spec, v.VIPs = sp, vips
+	s.outside.set(v, servers)
 	if s.slotAddrs().follow(v) {
 		v.rev = s.index
 	}
@@ -343,6 +353,7 @@ func (s *State) removeService(c *RemoveService) Result {
 	}
 	out := v.Service
 	v.removed = true
+	s.outside.set(v, nil)
 	s.slotAddrs().follow(v)
 	s.renew(v)
 	s.unnameService(v)

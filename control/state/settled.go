@@ -56,6 +56,9 @@ func (pl *Planner) Plan(s *State, now int64) (ops []ScheduleOp, next int64) {
 			pl.open[v] = true
 			continue
 		}
+		if v.keepsReplicas() {
+			continue // the command that ends this stirs it
+		}
 		had, until := len(p.ops), p.next
 		p.next = 0
 		p.versions(v)
@@ -134,7 +137,7 @@ func (s *State) stir(c Command) {
 				s.stirService(v)
 			}
 		}
-	case c.CreateService != nil, c.JudgeCanary != nil: // see renew
+	case c.CreateService != nil, c.JudgeCanary != nil, c.ObserveBackends != nil: // see renew
 	case c.ChangeAddress != nil, c.ChangeUser != nil, c.RecordAudit != nil, c.ForgetRequests != nil:
 	case c.UpdateProxy != nil, c.ChangeCertificates != nil:
 	case c.Certify != nil, c.CreateNetwork != nil, c.CreateBlob != nil, c.ReplaceBlob != nil, c.SetGossipKeys != nil:

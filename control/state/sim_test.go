@@ -584,6 +584,11 @@ func checkInvariants(t tb, s *State) {
 				give(a.Network, ip, v.holder())
 			}
 		}
+		for _, server := range v.Outside.AllServers() {
+			for _, on := range server.StandIns {
+				give(on.Network, on.Addr, v.backendHolder())
+			}
+		}
 		for _, k := range v.SlotAddrs {
 			for _, ip := range k.Addrs {
 				give(k.Network, ip, v.slotHolder(k.Slot))

@@ -251,7 +251,7 @@ func restore(b []byte) (*State, error) {
 				return nil, err
 			}
 		}
-		if err := s.slotAddrs().restore(v); err != nil {
+		if err := cmp.Or(s.slotAddrs().restore(v), s.outside.restore(v)); err != nil {
 			return nil, err
 		}
 		s.services[v.ID] = v

@@ -27,6 +27,7 @@ type State struct {
 	blobs      map[string]*spec.Blob // secrets and configs
 	volumes    volumes
 	writers    writers
+	outside    outside
 	addresses  []spec.Address // floating, by ID; replaced, never changed
 
 	users    users
@@ -159,6 +160,7 @@ func New() *State {
 	}
 	s.volumes, s.users, s.certificates = volumes{newLedger(), s}, newUsers(s), newCertificates(s)
 	s.writers.env = s
+	s.outside = outside{s, s.networks, map[string]*service{}}
 	return s
 }
 
@@ -539,6 +541,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.updateService(c.UpdateService)
 	case c.JudgeCanary != nil:
 		return s.judgeCanary(c.JudgeCanary)
+	case c.ObserveBackends != nil:
+		return s.outside.observe(c.ObserveBackends)
 	case c.RemoveService != nil:
 		return s.removeService(c.RemoveService)
 	case c.CreateTask != nil:

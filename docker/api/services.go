@@ -205,7 +205,8 @@ func (s *Server) serviceUpdate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if v.Version != version {
+	// The health of backends gives a service new versions with the same spec. The managers know which.
+	if v.Version != version && (v.GetOutside() == nil || version < v.GetOutside().GetSameFrom() || version > v.Version || version == 0) {
 		return status(http.StatusInternalServerError, outOfSequence)
 	}
 	req := &shoalv1.UpdateServiceRequest{Ref: v.Id, Version: version}

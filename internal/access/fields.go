@@ -43,6 +43,8 @@ var specFields = map[protoreflect.Name]map[Field]string{
 			"spread max_per_node restart_condition restart_window_ms platforms allow_from allow_to balance " +
 			"on_missing_volume stable_addresses",
 		{Free, Private}: "docker",
+		// The leader would connect to any address for the user, and a port would publish any server that nodes reach.
+		{Admin, Viewable}: "backends",
 	},
 	"TaskSpec": {
 		{Checked, Discovery}: "hostname labels container",
@@ -103,6 +105,7 @@ var otherFields = map[protoreflect.FullName]See{
 	"shoal.v1.Volume.options":                Private,
 	"shoal.v1.LocalTask.Check.output":        Private,
 	"shoal.v1.Service.previous_spec":         Viewable,
+	"shoal.v1.Service.outside":               Viewable,
 	"shoal.v1.Service.canary":                Viewable,
 	"shoal.v1.NodeInfo.findings":             Viewable,
 	"shoal.v1.LocalTasksResponse.volume_dir": Viewable,

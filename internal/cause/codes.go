@@ -83,7 +83,8 @@ const (
 	BadArchive    = "bad-archive"
 	NoFile        = "no-file"
 	NoPermission  = "no-permission"
-	PullRetry     = "pull-retry" // Detail
+	PullRetry     = "pull-retry"   // Detail
+	BackendDown   = "backend-down" // Address: a server outside of the cluster fails its checks
 )
 
 // Names of arguments.

@@ -40,7 +40,7 @@ func OfService(s *shoalv1.Service, tasks []*shoalv1.Task, nodes client.Names, no
 	slices.SortFunc(d.tasks, func(a, b *shoalv1.Task) int {
 		return cmp.Or(cmp.Compare(b.CreatedMs, a.CreatedMs), cmp.Compare(a.Id, b.Id))
 	})
-	for _, find := range []func() *Problem{d.waitingForData, d.pausedUpdate, d.unplaced, d.failing, d.lost, d.misbound, d.notReady, d.nodeFault, d.rolledBack} {
+	for _, find := range []func() *Problem{d.waitingForData, d.pausedUpdate, d.unplaced, d.failing, d.lost, d.misbound, d.notReady, d.backendDown, d.nodeFault, d.rolledBack} {
 		p := find()
 		if p == nil {
 			continue

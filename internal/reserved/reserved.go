@@ -151,6 +151,7 @@ var (
 var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Policy,
 	Balance, Refuse, Hairpin, TakeOver, Choose, Chosen, IPVSErrors, FromIPVS, Show, Shown, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, SourcePorts, SourcePortsOut,
 	ProxySource, ProxySlots, Copy,
+	ToBackend, NoBackend, BackendInside,
 	Witness, Floating, Answers, Prompts, AliasIn, AliasLeak, EgressGuard, EgressSource}
 
 // nftables tables. Those of the host begin with the instance's name.

@@ -311,6 +311,8 @@ var reasons = map[string]string{
 	"agent-port":       "tasks can't connect to the nodes' agents",
 	"between-networks": "networks are isolated from each other",
 	"not-a-reply":      "tasks can be reached from outside only by published ports",
+	"backend-protocol": "backends outside of the cluster get only TCP and UDP",
+	"backend-inside":   "the backend's address leads into a network of the cluster",
 	"policy":           trace.Policy,
 	"egress":           trace.NoEgress,
 	"no-router":        "this machine did not forward between these devices before Shoal was started",

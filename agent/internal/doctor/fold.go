@@ -11,7 +11,7 @@ import (
 
 // needAddress are the checks that fail when the node has lost its address.
 var needAddress = []string{"managers", "gossip", "paths", "mtu", "encryption", "addresses", "overlay", "vip", "ingress",
-	"policy", "fastpath", "sockets", "multicast", "proxy", "ports", "services", "resolvers", "firewall"}
+	"policy", "fastpath", "sockets", "multicast", "backends", "proxy", "ports", "services", "resolvers", "firewall"}
 
 // found is a warning or a problem.
 type found struct {

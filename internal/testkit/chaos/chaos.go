@@ -136,6 +136,11 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 	if err := w.openDoor(ctx); err != nil {
 		return w.Report, err
 	}
+	stop, err := w.serveOutside(ctx)
+	if err != nil {
+		return w.Report, err
+	}
+	defer stop()
 	end := time.Now().Add(o.Duration)
 	for r := 1; (o.Rounds == 0 || r <= o.Rounds) && time.Now().Before(end) && ctx.Err() == nil; r++ {
 		w.Rounds = r

@@ -50,6 +50,9 @@ func (w *world) removeAll(ctx context.Context) error {
 	for _, s := range l.svcs {
 		svcs = append(svcs, s.Spec.Name)
 	}
+	if l.outside != nil {
+		svcs = append(svcs, outsideService)
+	}
 	for _, t := range l.tasks {
 		if t.Service == "" {
 			tasks = append(tasks, t.Name)

@@ -99,6 +99,8 @@ type lists struct {
 	nets  []netInfo
 	svcs  []svcInfo
 	tasks []taskInfo
+	// outside is the service with backends, which svcs lacks; nil: there is none.
+	outside *svcInfo
 }
 
 func (w *world) lists(ctx context.Context, node string) (l lists, err error) {
@@ -112,7 +114,12 @@ func (w *world) lists(ctx context.Context, node string) (l lists, err error) {
 		return l, err
 	}
 	l.nets = slices.DeleteFunc(l.nets, func(n netInfo) bool { return isShared(n.Name) })
-	l.svcs = slices.DeleteFunc(l.svcs, func(s svcInfo) bool { return isShared(s.Spec.Name) })
+	for _, s := range l.svcs {
+		if s.Spec.Name == outsideService {
+			l.outside = &s
+		}
+	}
+	l.svcs = slices.DeleteFunc(l.svcs, func(s svcInfo) bool { return isShared(s.Spec.Name) || s.Spec.Name == outsideService })
 	l.tasks, err = w.listTasks(ctx, node)
 	return l, err
 }

@@ -99,7 +99,7 @@ func (w *world) quiet(ctx context.Context) error {
 	if err := w.probe(ctx, l, sorted(w.model.nodes), 20).err(); err != nil {
 		return err
 	}
-	if err := w.probeGroups(l); err != nil {
+	if err := errors.Join(w.probeGroups(l), w.probeBackends(ctx, l)); err != nil {
 		return err
 	}
 	if err := w.checkHolder(ctx); err != nil {

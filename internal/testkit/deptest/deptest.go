@@ -116,7 +116,7 @@ var Rules = []Rule{
 }
 
 // kernel are the packages that speak netlink.
-var kernel = []string{"./internal/multicast/nft", "./internal/proxy/slots/nft", "./lab", "./internal/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/nft/...", "./internal/walk", "./flows/conntrack", "./requests/kernel",
+var kernel = []string{"./internal/backends/nft", "./internal/multicast/nft", "./internal/proxy/slots/nft", "./lab", "./internal/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/nft/...", "./internal/walk", "./flows/conntrack", "./requests/kernel",
 	"./internal/announce/host"}
 
 // agentShared are the packages below agent/internal that every part may import.

@@ -21,12 +21,16 @@ the nodes. It pins the image to its current digest, so that all replicas run the
 version, and waits until the replicas are running.
 
 With --attach the service runs nothing. Its backends are the containers of Docker, podman
-or nerdctl on its networks that have the labels.`,
+or nerdctl on its networks that have the labels.
+
+With --backend it runs nothing either. It gives servers outside of the cluster a name and
+a virtual IP, and waits until one of them accepts connections.`,
 		Example: `  shoal svc create --name web --replicas 3 --network app nginx
   shoal svc create --name web --replicas 3 --network app -- nginx -g 'daemon off;'
   shoal svc create --name db --network app --constraint node.labels.disk==ssd -- postgres -D /data
   shoal svc create --name web --replicas 3 --network app --publish 8080:80 -- nginx -g 'daemon off;'
-  shoal svc create --name shop --network app --attach label=app=shop`,
+  shoal svc create --name shop --network app --attach label=app=shop
+  shoal svc create --name db --network app --backend 192.0.2.7:5432 --backend 192.0.2.8:5432`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req, err := flags.Service(args)
 			if err != nil {

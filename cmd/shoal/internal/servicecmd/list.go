@@ -60,7 +60,7 @@ func NewListing(c *cli.Env) *Listing {
 			{Head: "MODE", Wide: true, Text: view.ServiceMode},
 			{Head: "ENDPOINT MODE", Wide: true, Text: func(s service) string { return s.GetSpec().GetEndpointMode() }},
 			{Head: "KIND", Wide: true, Text: func(s service) string {
-				return cmp.Or(strings.Join(s.GetSpec().GetAttach(), ","), view.Kind(s.GetSpec().GetTask()))
+				return cmp.Or(strings.Join(s.GetSpec().GetAttach(), ","), strings.Join(s.GetSpec().GetBackends(), ","), view.Kind(s.GetSpec().GetTask()))
 			}},
 			{Head: "COMMAND", Wide: true, Text: func(s service) string { return view.Command(s.GetSpec().GetTask()) }},
 		},

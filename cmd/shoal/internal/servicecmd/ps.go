@@ -34,10 +34,19 @@ func svcPs(c *cli.Env) *cobra.Command {
 			if !all && c.Output != "json" {
 				tasks = recent(tasks)
 			}
-			if err := l.Show(cmd, tasks); err != nil {
-				return err
+			outside := l.IsTable(c) && slices.ContainsFunc(svcs, func(s *shoalv1.Service) bool { return s.GetOutside() != nil })
+			if len(tasks) > 0 || !outside {
+				if err := l.Show(cmd, tasks); err != nil {
+					return err
+				}
+			}
+			if len(tasks) > 0 && outside {
+				fmt.Fprintln(c.Out)
 			}
 			if l.IsTable(c) {
+				if err := view.Backends(c.Out, svcs); err != nil {
+					return err
+				}
 				for _, s := range svcs {
 					if l := view.UpdateLine(s); l != "" {
 						fmt.Fprintln(c.Err, l)

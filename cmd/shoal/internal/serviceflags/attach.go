@@ -23,7 +23,7 @@ var attachSettings = []setting{
 	},
 	rule{Create, checkAttached},
 	rule{Create, func(d *draft) error {
-		if len(d.args) == 0 && !d.attached() {
+		if len(d.args) == 0 && !d.attached() && !d.backed() {
 			return errors.New("no image and no command: add an image, or a program installed on the node after --, " +
 				"like: shoal svc create --name web -- nginx -g 'daemon off;'")
 		}

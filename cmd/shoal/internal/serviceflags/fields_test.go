@@ -48,7 +48,7 @@ var exceptions = []struct {
 
 	// Docker's services lack these.
 	{"AllowFrom AllowTo Balance OnMissingVolume Ports.Addr Ports.Floating Egress", viaDocker, "Swarm lacks it"},
-	{"Task.SingleWriter Task.WriterLease", viaDocker, "Swarm lacks it"},
+	{"Task.SingleWriter Task.WriterLease Backends", viaDocker, "Swarm lacks it"},
 	{"StableAddresses Networks.ReplicaAddrs", viaDocker, "Swarm lacks it"},
 	{"Networks.ReplicaAddrs", viaStack, "the plan of a deploy sets it, where the cluster allows the address"},
 	{"Networks.Spare", viaUsers, "a deploy sends it for its other services, and it isn't stored"},

@@ -18,7 +18,7 @@ import (
 
 // topics are all settings, in the order in which they are applied.
 var topics = [][]setting{
-	attachSettings,
+	backendSettings, attachSettings,
 	// Links come before the environment and the networks: a link adds variables, and is found on the old networks.
 	processSettings, dnsSettings, linkSettings, envSettings, labelSettings, logSettings,
 	healthSettings, resourceSettings, imageSettings, containerSettings, mountSettings,

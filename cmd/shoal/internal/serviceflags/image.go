@@ -54,7 +54,7 @@ func setRegistryAuth(d *draft, send bool) error {
 
 // checkTask completes a new task with its container, and validates it.
 var checkTask = rule{Create | Run, func(d *draft) (err error) {
-	if d.attached() {
+	if d.attached() || d.backed() {
 		return nil
 	}
 	image, command := d.flags.splitArgs(d.args)

@@ -13,7 +13,7 @@ var replicaSettings = []setting{
 	value[int32]{
 		name: "replicas", help: "number of tasks", def: 1, always: true, update: variant{noDefault: true},
 		set: func(d *draft, n int32) error {
-			if d.attached() && !d.updating() {
+			if (d.attached() || d.backed()) && !d.updating() {
 				return nil // a service that runs nothing gets no default
 			}
 			return d.SetReplicas(n)

@@ -70,6 +70,9 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 		p.line(0, "Service Mode", "Attached")
 		p.line(1, "Selectors", strings.Join(v.Spec.Attach, " "))
 		p.line(1, "Containers", fmt.Sprintf("%d (%d take connections)", s.GetDesired(), s.GetRunning()))
+	case v.Spec.HasBackends():
+		p.line(0, "Service Mode", "Backends")
+		p.line(1, "Backends", fmt.Sprintf("%d (%d up)", s.GetDesired(), s.GetRunning()))
 	case v.Spec.Job():
 		p.line(0, "Service Mode", map[bool]string{true: "GlobalJob", false: "ReplicatedJob"}[v.Spec.Global()])
 		if v.Spec.MaxConcurrent > 0 {
@@ -83,6 +86,7 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 		p.line(0, "Service Mode", "Replicated")
 		p.line(1, "Replicas", fmt.Sprintf("%d (%d running)", v.Spec.Replicas, s.Running))
 	}
+	prettyBackends(p, s)
 	if u := v.Update; u != nil {
 		p.head("UpdateStatus")
 		p.line(1, "State", u.State)
@@ -107,14 +111,14 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 			p.line(1, "Max Replicas Per Node", v.Spec.MaxPerNode)
 		}
 	}
-	if !v.Spec.Attaches() {
+	if v.Spec.HasProgram() {
 		p.policy("UpdateConfig", "Update order", v.Spec.UpdatePolicy())
 		p.policy("RollbackConfig", "Rollback order", v.Spec.RollbackPolicy())
 	}
 	if t.Image != "" {
 		p.head("ContainerSpec")
 		p.line(1, "Image", t.Image)
-	} else if !v.Spec.Attaches() {
+	} else if v.Spec.HasProgram() {
 		p.head("HostTaskSpec") // a program of the nodes' own file systems
 	}
 	p.line(1, "Command", strings.Join(spec.Raws(t.Entrypoint), " "))

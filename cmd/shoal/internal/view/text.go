@@ -23,6 +23,9 @@ func ServiceMode(s *shoalv1.Service) string {
 	if len(s.GetSpec().GetAttach()) > 0 {
 		return ModeAttached
 	}
+	if len(s.GetSpec().GetBackends()) > 0 {
+		return ModeBackends
+	}
 	return cmp.Or(s.GetSpec().GetMode(), spec.ModeReplicated)
 }
 

@@ -100,6 +100,7 @@ func (m *Machine) equip(cfg *agent.Config) {
 	cfg.Runtime, cfg.Images = m.leased, m.images
 	m.ports, m.proxy, m.devices = ingresstest.NewFake(), &proxy{socket: m.DataDir() + "-proxy.sock"}, newDevices(m.Addr, m.Switch)
 	cfg.Ingress, cfg.Overlay = m.ports, egressLinks{cfg.Overlay, m.ports}
+	cfg.Backends, cfg.Outside = &translations{}, outside
 	cfg.Proxy, cfg.Gossip = m.proxy.machine(), m.Gossip
 	if m.Switch != nil {
 		cfg.Addresses.Kernel = m.devices

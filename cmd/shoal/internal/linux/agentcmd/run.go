@@ -22,6 +22,8 @@ import (
 	"github.com/shoalnet/shoal/ingress"
 	ingressnft "github.com/shoalnet/shoal/ingress/nft"
 	"github.com/shoalnet/shoal/internal/announce/host"
+	"github.com/shoalnet/shoal/internal/backends"
+	backendsnft "github.com/shoalnet/shoal/internal/backends/nft"
 	multicastnft "github.com/shoalnet/shoal/internal/multicast/nft"
 	namesprocess "github.com/shoalnet/shoal/internal/names/process"
 	"github.com/shoalnet/shoal/internal/nl"
@@ -75,6 +77,8 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	cfg.Ingress, cfg.Blocked, cfg.DropRules = ports, ports.Blocked, ports.DropRules
 	cfg.Policy = policynft.New(policynft.Config{Notices: notices})
 	cfg.Multicast = &multicastnft.Kernel{Notices: notices}
+	translations := &backendsnft.Kernel{Table: backends.TableName(cfg.Instance), Notices: notices}
+	cfg.Backends, cfg.Outside = translations, backends.System()
 	cfg.Tracer = walk.Walker{}
 	cfg.Flows = conntrack.Reader{}
 	cfg.Requests, cfg.RequestsFile = kernel.Reader{}, filepath.Join(runDir, "requests.json")
@@ -92,7 +96,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	defer release()
 	cfg.NameServer = names
 	cfg.Cleanup = func() error {
-		return errors.Join(addresses.Cleanup(), os.RemoveAll(cfg.Addresses.File), proxies.Cleanup(), slots.Cleanup(),
+		return errors.Join(addresses.Cleanup(), os.RemoveAll(cfg.Addresses.File), proxies.Cleanup(), slots.Cleanup(), translations.Cleanup(),
 			names.Cleanup(), closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
 	}
 	cfg.HostRoutes = func() []netip.Prefix {

@@ -70,6 +70,8 @@ services:
   alone:
     image: plain
     deploy: {x-shoal: {single-writer: true, writer-lease: 7s, stable-addresses: true}}
+  outside:
+    deploy: {x-shoal: {backends: ["192.0.2.7:5432"]}}
 networks: {app: {}}
 volumes: {data: {driver: local, driver_opts: {type: tmpfs, device: tmpfs}}}
 secrets: {pw: {external: true}}

@@ -1,0 +1,55 @@
+package checks
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Backends reports the servers outside of the cluster that are down, or that a node can't reach. It says nothing if no
+// service has any.
+func Backends(_ context.Context, n *doctor.Node, r *doctor.Report) {
+	c := n.Cluster()
+	var services []string
+	var found []doctor.Finding
+	for _, s := range c.Services {
+		name := s.GetSpec().GetName()
+		if len(s.GetSpec().GetBackends()) == 0 {
+			continue
+		}
+		services = append(services, name)
+		if problems := client.BackendProblems(s); len(problems) > 0 {
+			found = append(found, doctor.Warn(
+				fmt.Sprintf("%s has %d of %d backends: %s", name, s.GetRunning(), s.GetDesired(), strings.Join(problems, "; ")),
+				"check the servers and their names, and see 'shoal svc ps "+name+"'"))
+		}
+		for _, f := range s.GetFaults() {
+			if f.GetCause().GetCode() == cause.BackendDown {
+				found = append(found, doctor.Warn(fmt.Sprintf("%s: %s %s", name, f.GetNode(), f.GetMessage()),
+					"let all nodes through the server's firewall, and check the node's routes"))
+			}
+		}
+	}
+	if len(services) == 0 {
+		return
+	}
+	var old []string
+	for _, x := range c.Nodes {
+		if x.Level < spec.LevelBackends {
+			old = append(old, x.Name)
+		}
+	}
+	if len(old) > 0 {
+		found = append(found, doctor.Warn(fmt.Sprintf("the older Shoal on %s refuses connections to the backends of %s",
+			spec.Few(old), spec.Few(services)), "upgrade Shoal on "+spec.Few(old)))
+	}
+	if len(found) == 0 {
+		found = append(found, doctor.OK("the backends of "+spec.Few(services)+" are up"))
+	}
+	r.Add("outside", found...)
+}

@@ -1,0 +1,60 @@
+package backends
+
+import (
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// StandIn is a stand-in address as the host sees it. Networks may have the same subnet, so it has the egress link.
+type StandIn struct {
+	Device string
+	Addr   netip.Addr
+}
+
+// Servers has the server of each stand-in address.
+type Servers map[StandIn]netip.AddrPort
+
+// State is the host's table, desired or observed.
+type State struct {
+	Table
+	Complete bool                  // desired only: what isn't in Servers may be removed
+	Unwanted map[StandIn]time.Time // observed only: since when a translation is no longer desired
+}
+
+// Desired returns the translations of all servers on a View's networks, whatever their health.
+func Desired(v *spec.View) State {
+	out := State{Complete: v.Complete, Table: Table{Servers: Servers{}}}
+	for _, s := range v.AllServices().With(spec.Backed) {
+		for _, server := range s.Outside.Servers {
+			for _, on := range StandIns(v, server) {
+				out.Servers[StandIn{reserved.Device(reserved.DevEgress, on.Network), on.Addr}] = server.At()
+			}
+		}
+	}
+	return out
+}
+
+// StandIns returns the stand-ins of a server that are valid on a View's networks.
+func StandIns(v *spec.View, server spec.OutsideServer) (out []spec.StandIn) {
+	if spec.CheckBackendAddr(server.Addr) != nil {
+		return nil
+	}
+	for _, on := range server.StandIns {
+		if n, ok := v.Network(on.Network); ok && !n.Internal && n.Contains(on.Addr) && on.Addr.Is4() == server.Addr.Is4() {
+			out = append(out, on)
+		}
+	}
+	return out
+}
+
+// TableName returns the name of an agent's table in the host's namespace.
+func TableName(instance string) string {
+	if !strings.HasPrefix(instance, "shoal") {
+		instance = "shoal-" + instance
+	}
+	return instance + reserved.TableBackends
+}

@@ -1,0 +1,15 @@
+package reserved
+
+// TableBackends, after the instance's name, is the host's table that leads to servers outside of the cluster. It exists
+// only while one of the node's networks has a service with backends.
+const TableBackends = "-backends"
+
+// Chains of package internal/backends/nft.
+var (
+	ToBackend = Hook{Host, TableBackends, "prerouting", NAT, Prerouting, -107,
+		"sends connections to a stand-in address to its server outside of the cluster"}
+	NoBackend = Hook{Host, TableBackends, "untranslated", Filter, Prerouting, -90,
+		"drops other packets to stand-in addresses"}
+	BackendInside = Hook{Host, TableBackends, "forward", Filter, Forward, 0,
+		"refuses a backend whose address leads into a network"}
+)

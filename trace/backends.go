@@ -1,0 +1,83 @@
+package trace
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// outsideServers returns the servers of a service that are outside of the cluster.
+func outsideServers(s *shoalv1.Service) []spec.OutsideServer {
+	o, _ := api.ToOutside(s.GetOutside()) // the leader has written it
+	return o.AllServers()
+}
+
+// standsIn reports whether an address stands for one of a service's outside servers.
+func standsIn(s *shoalv1.Service, addr string) bool {
+	return slices.ContainsFunc(outsideServers(s), func(server spec.OutsideServer) bool {
+		return slices.ContainsFunc(server.StandIns, func(on spec.StandIn) bool { return on.Addr.String() == addr })
+	})
+}
+
+// toBackend names the backend that a path leaves the cluster for, if its node has translated the packet to one. req is
+// the packet as it came to the node, and resp its way there.
+func (c Cluster) toBackend(p *Path, node string, req *shoalv1.TraceRequest, resp *shoalv1.TraceResponse) {
+	if req.GetDst() == resp.GetDst() {
+		return
+	}
+	for _, s := range c.Services {
+		for _, server := range outsideServers(s) {
+			if server.Addr.String() != resp.GetDst() || uint32(server.Port) != resp.GetDstPort() {
+				continue
+			}
+			if p.To == resp.GetDst() || standsIn(s, req.GetDst()) || c.ownerOf(req.GetDst()).svc == s {
+				p.To, p.backendOf, p.Warning, p.Hint = server.At().String(), s.GetSpec().GetName(), "", ""
+				p.reach(fmt.Sprintf("backend %s from %s", server, node))
+				if problems := backendProblems(s, node); problems != "" {
+					p.Warning, p.Hint = problems, seeBackends(s)
+				}
+			}
+		}
+	}
+}
+
+func seeBackends(s *shoalv1.Service) string {
+	return fmt.Sprintf("check the servers, their firewalls and their names, and see 'shoal svc ps %s'", s.GetSpec().GetName())
+}
+
+// backendProblems says which backends of a service a node doesn't use, and why. Without a node's name it has those
+// that no node uses.
+func backendProblems(s *shoalv1.Service, node string) string {
+	problems := client.BackendProblems(s)
+	for _, f := range s.GetFaults() {
+		if f.GetNode() == node && f.GetCause().GetCode() == cause.BackendDown {
+			problems = append(problems, node+" "+f.GetMessage())
+		}
+	}
+	return strings.Join(problems, "; ")
+}
+
+// noBackend says why a node has no backend for a service.
+func noBackend(s *shoalv1.Service, node string) (why, hint string) {
+	if why = backendProblems(s, node); why == "" {
+		why = "no backend of this IP version has passed a check"
+	}
+	return why, seeBackends(s)
+}
+
+// receivers returns the IDs by which a proxy knows a service's tasks and outside servers.
+func (c Cluster) receivers(service string) (ids []string) {
+	for _, t := range c.running(service) {
+		ids = append(ids, t.GetId())
+	}
+	for _, server := range outsideServers(c.service(service).svc) {
+		ids = append(ids, server.Endpoint(&spec.Service{ID: service}, spec.StandIn{}, "").Task)
+	}
+	return ids
+}
