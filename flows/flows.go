@@ -62,6 +62,11 @@ func Sum(c Cluster, told map[string][]*shoalv1.Flow) []Row {
 				ends[place{v.Network, a}] = end{name: services[s.Id]}
 			}
 		}
+		for _, server := range s.GetOutside().GetServers() {
+			for _, on := range server.GetStandIns() {
+				ends[place{on.GetNetwork(), on.GetAddr()}] = end{name: services[s.Id]}
+			}
+		}
 	}
 	for _, t := range c.Tasks {
 		for _, a := range t.Attachments {

@@ -42,10 +42,15 @@ type beyond struct {
 // serve starts Redis outside of the cluster. Its file name tells it from the others.
 func (s beyond) serve(addr, name string) {
 	s.Helper()
+	s.serveIn(s.outsideNetns(), addr, name)
+}
+
+func (s beyond) serveIn(netns, addr, name string) {
+	s.Helper()
 	at := netip.MustParseAddrPort(addr)
 	cmd := exec.CommandContext(context.Background(), "redis-server", "--bind", at.Addr().String(), "--port", fmt.Sprint(at.Port()),
 		"--protected-mode", "no", "--save", "", "--dir", s.dir, "--dbfilename", name)
-	s.must(nl.Do(s.outsideNetns(), cmd.Start))
+	s.must(nl.Do(netns, cmd.Start))
 	s.stop[addr] = sync.OnceFunc(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -169,7 +174,7 @@ func TestBackendsOutside(t *testing.T) {
 		name string
 		run  func(beyond)
 	}{
-		{"ways", beyond.ways}, {"routes", beyond.routes}, {"rules", beyond.rules}, {"failures", beyond.failures},
+		{"ways", beyond.ways}, {"node", beyond.onNode}, {"routes", beyond.routes}, {"rules", beyond.rules}, {"failures", beyond.failures},
 		{"agent", beyond.agent}, {"names", beyond.names}, {"move", beyond.move},
 	} {
 		if !t.Run(part.name, func(t *testing.T) { part.run(beyond{site{t, s.Lab}, s.clients, s.stop, s.dir}) }) {
@@ -195,14 +200,29 @@ func (s beyond) ways() {
 	s.shows(`dbfilename\sb`, "shoal exec at-node2 redis-cli -h rr -p 6380 config get dbfilename")
 	s.ok("node1", "shoal svc create --name near --network app -p published=7382,target=6379,mode=local --backend %s", redisA)
 	s.must(reach(s.outsideNetns(), s.addrOf("node2")+":7382", "a"))
-	s.ok("node1", "shoal svc rm six rr near")
+	defer s.outsideProgram("whoami")()
+	s.ok("node1", "shoal svc create --name echo --network app --backend %s:9000", outsideAddr)
+	s.fair("UDP", s.inTask("at-node2", "-n 10 udp://echo:9000"), 1)
+	s.ok("node1", "shoal svc rm six rr near echo")
 	s.fails("node1", "agent of node node2", "shoal svc update --backend-add %s:2377 db", s.addrOf("node2"))
 	s.fails("node1", "published by", "shoal svc update --backend-add %s:7379 db", s.addrOf("node2"))
 }
 
+// onNode has a backend that is a program of a node.
+func (s beyond) onNode() {
+	at := s.addrOf("node2") + ":6390"
+	s.serveIn(s.Nodes()[1].Netns, at, "local")
+	s.ok("node1", "shoal svc create --name local --network app --vip 10.9.0.60 -p 7390:6379 --backend %s", at)
+	for node, netns := range s.clients {
+		s.must(reach(netns, "10.9.0.60:6379", "local"))
+		s.must(reach(s.outsideNetns(), s.addrOf(node)+":7390", "local"))
+	}
+	s.ok("node1", "shoal svc rm local")
+}
+
 func (s beyond) routes() {
 	defer s.outside("8000")()
-	s.ok("node1", "shoal svc create --name site --network app --route http://site.test --backend %s:8000", outsideAddr)
+	s.ok("node1", "shoal svc create --name site --network app --route http://site.test:80 --backend %s:8000", outsideAddr)
 	for _, n := range s.Nodes() {
 		// The server answers with its client's address.
 		if got := s.outsideOK("curl -sS -H 'Host: site.test' http://%s/", n.Addr); got != n.Addr.String() {
@@ -222,8 +242,8 @@ func (s beyond) rules() {
 			s.Errorf("%s reaches server %s without a rule", at[0], name)
 		}
 	}
-	s.shows("service db accepts connections only from shop", "shoal trace at-node2 db:6379")
-	s.ok("node1", "shoal svc update --allow-from-rm shop:6379 db")
+	s.shows("none of 2 backends of db; 192.0.2.7:6379: refused at node2: service db accepts connections only from", "shoal trace at-node2 db:6379")
+	s.ok("node1", "shoal svc update --allow-from-rm shop:6379 --allow-from-add app --allow-from-add 0.0.0.0/0 db")
 	s.ok("node1", "shoal svc rm shop")
 	s.allReach("a", "b")
 }

@@ -18,11 +18,29 @@ func outsideServers(s *shoalv1.Service) []spec.OutsideServer {
 	return o.AllServers()
 }
 
-// standsIn reports whether an address stands for one of a service's outside servers.
-func standsIn(s *shoalv1.Service, addr string) bool {
-	return slices.ContainsFunc(outsideServers(s), func(server spec.OutsideServer) bool {
-		return slices.ContainsFunc(server.StandIns, func(on spec.StandIn) bool { return on.Addr.String() == addr })
-	})
+// standsIn returns the outside server of a service that an address stands for.
+func standsIn(s *shoalv1.Service, addr string) (spec.OutsideServer, bool) {
+	for _, server := range outsideServers(s) {
+		if slices.ContainsFunc(server.StandIns, func(on spec.StandIn) bool { return on.Addr.String() == addr }) {
+			return server, true
+		}
+	}
+	return spec.OutsideServer{}, false
+}
+
+// atStandIn names the backend whose stand-in a path ends at, if any.
+func (c Cluster) atStandIn(p *Path, addr string) {
+	for _, s := range c.Services {
+		if server, ok := standsIn(s, addr); ok {
+			p.To, p.backendOf = server.At().String(), s.GetSpec().GetName()
+		}
+	}
+}
+
+// hasAddr reports whether an address is a virtual IP of a service, or a stand-in of its outside servers.
+func hasAddr(s *shoalv1.Service, addr string) bool {
+	_, ok := standsIn(s, addr)
+	return ok || slices.ContainsFunc(s.GetVips(), func(v *shoalv1.VIPs) bool { return slices.Contains(v.GetAddrs(), addr) })
 }
 
 // toBackend names the backend that a path leaves the cluster for, if its node has translated the packet to one. req is
@@ -36,7 +54,8 @@ func (c Cluster) toBackend(p *Path, node string, req *shoalv1.TraceRequest, resp
 			if server.Addr.String() != resp.GetDst() || uint32(server.Port) != resp.GetDstPort() {
 				continue
 			}
-			if p.To == resp.GetDst() || standsIn(s, req.GetDst()) || c.ownerOf(req.GetDst()).svc == s {
+			// Several services may have the server.
+			if publisher, _ := c.published(req); p.backendOf == "" || hasAddr(s, req.GetDst()) || publisher == s && c.toNode(req) {
 				p.To, p.backendOf, p.Warning, p.Hint = server.At().String(), s.GetSpec().GetName(), "", ""
 				p.reach(fmt.Sprintf("backend %s from %s", server, node))
 				if problems := backendProblems(s, node); problems != "" {

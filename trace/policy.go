@@ -36,7 +36,7 @@ func (c Cluster) party(addr string) party {
 		}
 	}
 	for _, s := range c.Services {
-		if s.Id == id || standsIn(s, addr) || slices.ContainsFunc(s.Vips, func(v *shoalv1.VIPs) bool { return slices.Contains(v.Addrs, addr) }) {
+		if s.Id == id || hasAddr(s, addr) {
 			p.svc, p.outside = s.Spec, false
 			p.label = cmp.Or(s.GetSpec().GetName(), p.label)
 		}

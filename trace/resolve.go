@@ -82,7 +82,7 @@ func (c Cluster) service(id string) end {
 // ownerOf returns the service, task or node that has an address.
 func (c Cluster) ownerOf(addr string) end {
 	for _, s := range c.Services {
-		if standsIn(s, addr) || slices.ContainsFunc(s.GetVips(), func(v *shoalv1.VIPs) bool { return slices.Contains(v.GetAddrs(), addr) }) {
+		if hasAddr(s, addr) {
 			return end{label: s.GetSpec().GetName(), svc: s}
 		}
 	}

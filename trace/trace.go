@@ -589,6 +589,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 			return p, nil
 		case Refused, Dropped:
 			p.To, p.Cause = c.owner(resp.Dst, node), causeof.Trace(resp)
+			c.atStandIn(&p, resp.Dst)
 			if p.Cause.Code == cause.Policy {
 				// resp has the port of the program, which is behind a published port.
 				resp.Reason, p.Hint = c.refusal(resp.Src, resp.Dst, resp.DstPort, req.Protocol)
