@@ -51,6 +51,7 @@ var flagSamples = map[string][]string{
 	"host":           {"db:192.0.2.7"},
 	"placement-pref": {"spread=node.labels.zone"},
 	"attach":         {"label=other"},
+	"backend":        {"192.0.2.8:7"},
 	"image":          {"r.test/other"},
 }
 
@@ -59,6 +60,7 @@ var bases = [][]string{
 	strings.Fields("--name web --network app --mount source=data,target=/data r.test/web"),
 	strings.Fields("--name web --network app --mode replicated-job r.test/web"),
 	strings.Fields("--name web --network app --attach label=web"),
+	strings.Fields("--name web --network app --backend 192.0.2.7:7"),
 	strings.Fields("--name web --log-driver syslog r.test/web"),
 	strings.Fields("--name web --log-driver journald r.test/web"),
 	strings.Fields("--name web --single-writer r.test/web"),
