@@ -242,7 +242,7 @@ func (s beyond) rules() {
 			s.Errorf("%s reaches server %s without a rule", at[0], name)
 		}
 	}
-	s.shows("none of 2 backends of db; 192.0.2.7:6379: refused at node2: service db accepts connections only from", "shoal trace at-node2 db:6379")
+	s.shows("refused at node2: service db accepts connections only from", "shoal trace at-node2 db:6379")
 	s.ok("node1", "shoal svc update --allow-from-rm shop:6379 --allow-from-add app --allow-from-add 0.0.0.0/0 db")
 	s.ok("node1", "shoal svc rm shop")
 	s.allReach("a", "b")

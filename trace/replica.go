@@ -26,6 +26,9 @@ func (c Cluster) explain(p *Path, node string, req *shoalv1.TraceRequest, resp *
 		}
 		return
 	}
+	if p.Cause.Code == cause.Policy {
+		return // with IPVS the rules refuse a packet while it still has the virtual IP
+	}
 	last := &shoalv1.TraceResponse_Step{}
 	if n := len(resp.Steps); n > 0 {
 		last = resp.Steps[n-1]
