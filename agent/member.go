@@ -31,6 +31,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/openrequests"
+	"github.com/shoalnet/shoal/agent/internal/outside"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/plugins"
 	"github.com/shoalnet/shoal/agent/internal/proxy"
@@ -106,6 +107,7 @@ type member struct {
 	taskNode   *tasknode.Node
 	groups     *groups.Watcher
 	lans       *lans.Watcher
+	outside    *outside.Watcher
 	requests   *requestlog.Log
 	traffic    *usage.Traffic
 	images     *images.Keeper
@@ -219,6 +221,7 @@ func (m *member) start() error {
 	m.run(m.claims.Keep)
 	m.run(m.groups.Run)
 	m.run(m.lans.Run)
+	m.run(m.outside.Run)
 	return nil
 }
 

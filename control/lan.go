@@ -17,8 +17,12 @@ import (
 // maxTaken bounds the addresses that one report can have replaced.
 const maxTaken = 256
 
-// hearLAN stores what a node's report says of its LANs, if that is new.
-func (m *Manager) hearLAN(ctx context.Context, node string, r *shoalv1.LANReport) error {
+// lanReports takes what the nodes' reports say of their LANs.
+type lanReports struct{ m *Manager }
+
+// hear stores a node's report, if that is new.
+func (l lanReports) hear(ctx context.Context, node string, r *shoalv1.LANReport) error {
+	m := l.m
 	if r == nil || m.level() < spec.LevelLAN {
 		return nil
 	}
@@ -35,7 +39,7 @@ func (m *Manager) hearLAN(ctx context.Context, node string, r *shoalv1.LANReport
 		}
 	}
 	news := false
-	m.fsm.read(func(st *state.State) { news = state.LANReports{State: st}.IsNews(cmd) })
+	m.fsm.read(func(st *state.State) { news = cmd.IsNews(st) })
 	if !news {
 		return nil
 	}

@@ -299,6 +299,8 @@ func (s *service) serviceInfo(st *state.State, v spec.Service, faults map[string
 	}
 	if v.Spec.Attaches() {
 		countBackends(st, w)
+	} else if v.Spec.HasBackends() {
+		countOutside(v, w)
 	}
 	return w
 }
@@ -644,6 +646,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	s.m.follows(r.Node, r.Applied)
 	s.m.failing(r.Node, bounded(r.Faults))
 	s.m.finds(r.Node, r.Findings)
+	s.m.outside.Hear(r.Node, r.GetReachedBackends())
 	s.m.countsCanaries(r.Node, r.CanaryCounts)
 	s.m.managing(r.Node, r.ManagerReady)
 	s.m.showing(r.Node, r.CertificateRoot)
@@ -658,7 +661,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 		now = s.m.withPlugins(now, r.GetVolumePlugins())
 	}
 	// First, so that a node which becomes ready has its devices.
-	if err := s.m.hearLAN(ctx, r.Node, r.GetLan()); err != nil {
+	if err := (lanReports{s.m}).hear(ctx, r.Node, r.GetLan()); err != nil {
 		return nil, err
 	}
 	if known.Status != spec.NodeReady && !r.Wiring && !r.Halting || !now.SameOfItself(known) {

@@ -22,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/backends"
 	"github.com/shoalnet/shoal/internal/lan"
 	"github.com/shoalnet/shoal/internal/multicast"
 	"github.com/shoalnet/shoal/internal/reserved"
@@ -65,6 +66,9 @@ type Config struct {
 	Multicast multicast.Kernel
 	// LAN is nil if the node puts no tasks on a LAN.
 	LAN lan.Kernel
+	// Backends is nil if the node reaches no servers outside of the cluster. Otherwise it needs Checks.
+	Backends backends.Kernel
+	Checks   Checks
 	// Proxy makes the loop of the proxy's plane. If it is nil or returns nil, the node serves no routes.
 	Proxy func(reconcile.Options) ProxyLoop
 	// Names makes the loop that passes what Sources.Names got to another process. It may be nil, or return nil.
@@ -128,6 +132,8 @@ type Dataplane struct {
 	Policy   *Loop[policy.State]
 	// Multicast is nil without Config.Multicast.
 	Multicast *Loop[multicast.State]
+	// Backends is nil without Config.Backends.
+	Backends *Loop[backends.State]
 
 	cfg      Config
 	lan      *lan.Target // nil without Config.LAN
@@ -152,6 +158,7 @@ type made struct {
 	heard       heard
 	leavers     leavers
 	tenures     tenures
+	outside     outside
 	sockets     map[string]socketServers // by network
 	egresses    egresses
 	view, shown *spec.View // nil: none yet
@@ -199,6 +206,11 @@ func New(cfg Config) *Dataplane {
 	if cfg.LAN != nil {
 		d.lan = lan.NewTarget(cfg.LAN)
 		d.planes = append(d.planes, lanPlane{reconcile.New("lan", d.lan, options(len(d.planes))), d})
+	}
+	if cfg.Backends != nil {
+		d.Backends = newLoop(part[backends.State]{"backends", d.desiredBackends, spec.ChangedSelf | spec.ChangedNetworks | spec.ChangedServices, d.readsBackends},
+			&backends.Target{Kernel: cfg.Backends}, options(len(d.planes)))
+		d.planes = append(d.planes, d.Backends)
 	}
 	if cfg.Proxy != nil {
 		if loop := cfg.Proxy(options(len(d.planes))); loop != nil {
@@ -277,7 +289,7 @@ func (d *Dataplane) Run(ctx context.Context, g Gossip) {
 			default:
 			}
 		}
-		gone.add(d.compose())
+		gone.add(d.compose(ctx))
 		gone.add(d.made.tenures.takeMoved())
 	}
 }
@@ -333,12 +345,13 @@ func (d *Dataplane) readsMulticast(c overlay.Change) bool {
 }
 
 func (d *Dataplane) readsWires(c overlay.Change) bool {
-	return d.readsAll(c) || !d.readsVIPs(c) && !d.readsPorts(c) && !d.readsPolicy(c) && !d.readsSlots(c) && !d.readsMulticast(c)
+	return d.readsAll(c) || !d.readsVIPs(c) && !d.readsPorts(c) && !d.readsPolicy(c) && !d.readsSlots(c) && !d.readsMulticast(c) &&
+		!d.readsBackends(c)
 }
 
 // compose composes a View and passes it to DNS and the planes. It returns the virtual IPs that
 // were removed.
-func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
+func (d *Dataplane) compose(ctx context.Context) (gone map[string][]netip.Addr) {
 	var ticket uint64
 	d.progress.update(func(p *progress) { ticket = p.requested })
 	wakes, src := d.wakes.Load(), d.cfg.Sources
@@ -354,6 +367,7 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 		standIn: standIns, verdicts: verdicts, managers: &d.made.managers, heard: &d.made.heard,
 		leavers: &d.made.leavers, tenures: &d.made.tenures,
 	})
+	d.addOutside(ctx, v)
 	if v.Complete {
 		d.waited.Store(true) // don't wait for nodes that join later
 	}
@@ -382,7 +396,7 @@ func (d *Dataplane) compose() (gone map[string][]netip.Addr) {
 		if p.held = !p.routed; !p.held {
 			var n int
 			shown, n = hold(v, p.unrouted)
-			p.held = n > 0
+			shown, p.held = d.made.outside.fallBack(shown, p.unrouted), n > 0
 		}
 		d.view.Store(shown)
 		// Until the first complete View, the name server keeps what it has, or lets queries wait.

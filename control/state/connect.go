@@ -197,7 +197,7 @@ func (s *State) connectNetwork(c *ConnectNetwork) Result {
 		err = s.onNode(t.Name, s.nodes[t.Node], want)
 	}
 	if err == nil {
-		err = lans{s}.checkTask(t.Name, s.nodes[t.Node], t.Spec.Owner, []spec.NetworkAttachment{add})
+		err = s.lans.checkTask(t.Name, s.nodes[t.Node], t.Spec.Owner, []spec.NetworkAttachment{add})
 	}
 	if err != nil {
 		return Result{Err: err}

@@ -61,7 +61,7 @@ func (s *State) taskRules(constraints []string, nets []spec.NetworkAttachment, i
 			out = append(out, rule{name: c, fits: fits})
 		}
 	}
-	out = append(out, lans{s}.rules(nets)...)
+	out = append(out, s.lans.rules(nets)...)
 	for _, w := range pins {
 		out = append(out, rule{name: fmt.Sprintf("node.name==%s of bridge network %s", s.nodeName(w.Node), w.Name),
 			fits: func(n spec.Node) bool { return n.ID == w.Node }})

@@ -12,7 +12,28 @@ import (
 )
 
 // lans has the rules for the networks of macvlan and ipvlan.
-type lans struct{ s *State }
+type lans struct {
+	networks map[string]*network
+	names    map[string]string // of networks
+	nodes    map[string]*node
+	services map[string]*service
+	env      lanEnv
+}
+
+// lanEnv is what lans needs of the rest of the state.
+type lanEnv interface {
+	Index() uint64
+	Cluster() (Cluster, bool)
+	node(ref string) (*node, error)
+	network(ref string) (*network, error)
+	checkNetworkName(name string) error
+	addNetwork(*network)
+	markNetwork(*network)
+	replanAll()
+	touchTask(*task)
+	release(network string, addrs []netip.Addr, holder string)
+	event(kind, action, id, name string, attrs ...string)
+}
 
 // lansAmong returns those of some networks that are on the LAN.
 func lansAmong(networks map[string]*network, as []spec.NetworkAttachment) (out []*network) {
@@ -26,13 +47,14 @@ func lansAmong(networks map[string]*network, as []spec.NetworkAttachment) (out [
 
 // checkNew checks a new network.
 func (l lans) checkNew(n spec.Network, c *CreateNetwork) error {
+	cluster, _ := l.env.Cluster()
 	_, given, _ := spec.ParseEncrypted(n.Options)
 	switch {
 	case len(n.Subnets) == 0:
 		return fmt.Errorf("driver %s needs the subnet of the LAN: give --subnet, and --ip-range for the tasks' part of it", n.Driver)
 	case c.IPv6 && !n.Has6():
 		return errors.New("IPv6 needs the LAN's prefix: give it as a further --subnet")
-	case l.s.cluster.Encrypt && !given:
+	case cluster.Encrypt && !given:
 		return fmt.Errorf("this cluster encrypts all networks, and packets on the LAN can't be: confirm that with --opt %s=false",
 			spec.OptEncrypted)
 	}
@@ -42,8 +64,8 @@ func (l lans) checkNew(n spec.Network, c *CreateNetwork) error {
 // blocks returns what a subnet of a new network must stay clear of. Nodes and their routes are on the LAN, too.
 func (l lans) blocks() []ipam.Block {
 	out := []ipam.Block{{Prefix: linkLocal, Reason: ipam.ByReserved, Holder: "link-local addresses"}}
-	for _, id := range slices.Sorted(maps.Keys(l.s.networks)) {
-		if w := l.s.networks[id]; !w.OnLAN() {
+	for _, id := range slices.Sorted(maps.Keys(l.networks)) {
+		if w := l.networks[id]; !w.OnLAN() {
 			for _, sub := range w.Subnets {
 				out = append(out, ipam.Block{Prefix: sub, Reason: ipam.ByNetwork, Holder: w.Name})
 			}
@@ -54,8 +76,8 @@ func (l lans) blocks() []ipam.Block {
 
 // checkShared lets several networks be on one LAN, if they give out different addresses.
 func (l lans) checkShared(n spec.Network) error {
-	for _, id := range slices.Sorted(maps.Keys(l.s.networks)) {
-		if w := l.s.networks[id]; w.OnLAN() && w.ID != n.ID {
+	for _, id := range slices.Sorted(maps.Keys(l.networks)) {
+		if w := l.networks[id]; w.OnLAN() && w.ID != n.ID {
 			for _, r := range givenOut(n) {
 				if slices.ContainsFunc(givenOut(w.Network), r.Overlaps) {
 					return fmt.Errorf("network %s also gives out addresses of %s: give each network an --ip-range of its own", w.Name, r)
@@ -79,7 +101,7 @@ func givenOut(n spec.Network) []netip.Prefix {
 
 // checkService refuses the settings that would have no effect on a LAN.
 func (l lans) checkService(sp spec.ServiceSpec) error {
-	on := lansAmong(l.s.networks, sp.Networks)
+	on := lansAmong(l.networks, sp.Networks)
 	for _, w := range on {
 		var why string
 		switch i := slices.IndexFunc(sp.Networks, func(a spec.NetworkAttachment) bool { return a.Network == w.ID }); {
@@ -104,7 +126,7 @@ func (l lans) checkService(sp spec.ServiceSpec) error {
 // checkTask refuses a single task on a node that can't put it on its LANs.
 func (l lans) checkTask(name string, n *node, owner spec.Owner, nets []spec.NetworkAttachment) error {
 	for _, a := range nets {
-		w := l.s.networks[a.Network]
+		w := l.networks[a.Network]
 		if !w.OnLAN() {
 			continue
 		}
@@ -129,16 +151,16 @@ func (l lans) checkTask(name string, n *node, owner spec.Owner, nets []spec.Netw
 
 // rules returns what a node needs for tasks on some networks.
 func (l lans) rules(nets []spec.NetworkAttachment) (out []rule) {
-	for _, w := range lansAmong(l.s.networks, nets) {
+	for _, w := range lansAmong(l.networks, nets) {
 		r := rule{
 			name: fmt.Sprintf("%s for network %s", w.ParentText(""), w.Name), mend: "add that on a node", lapses: true,
 			fits: func(n spec.Node) bool {
-				_, ok := w.Parent(n.ID, l.s.nodes[n.ID].devices)
+				_, ok := w.Parent(n.ID, l.nodes[n.ID].devices)
 				return ok
 			},
 		}
 		// While the whole LAN is down, the tasks stay where they are.
-		for _, n := range l.s.nodes {
+		for _, n := range l.nodes {
 			if assignable(n) && r.fits(n.Node) {
 				r.lapses = false
 				break

@@ -20,13 +20,14 @@ const (
 )
 
 // configs has the commands of config-only networks.
-type configs struct{ s *State }
+type configs struct{ lans }
+
+func (l lans) configs() configs { return configs{l} }
 
 // add stores a node's config, and passes it on to the networks that are made from it.
 func (cs configs) add(n spec.Network) Result {
-	s := cs.s
 	fail := func(kind, err error) Result { return Result{Err: failf(kind, "network %s: %w", n.Name, err)} }
-	on, err := s.node(n.Node)
+	on, err := cs.env.node(n.Node)
 	if err != nil {
 		return fail(ErrInvalid, fmt.Errorf("a config-only network is for one node: %w", err))
 	}
@@ -34,14 +35,14 @@ func (cs configs) add(n spec.Network) Result {
 	if err != nil {
 		return fail(ErrInvalid, err)
 	}
-	w := s.networks[s.netNames[n.Name]]
+	w := cs.networks[cs.names[n.Name]]
 	switch {
 	case w != nil && (!w.ConfigOnly() || len(w.Configs[on.ID].Subnets) > 0):
 		return Result{Err: failf(ErrExists, "network %s exists already", n.Name)}
 	case cs.count(on.ID) >= maxConfigs:
 		return fail(ErrExhausted, fmt.Errorf("node %s has %d config-only networks: remove some", on.Name, maxConfigs))
 	case w == nil:
-		if err := s.checkNetworkName(n.Name); err != nil {
+		if err := cs.env.checkNetworkName(n.Name); err != nil {
 			return Result{Err: err}
 		}
 	}
@@ -60,12 +61,12 @@ func (cs configs) add(n spec.Network) Result {
 	}
 	if w == nil {
 		w = &network{Network: spec.Network{ID: n.ID, Name: n.Name, Driver: spec.DriverNull, Labels: n.Labels, Created: n.Created}}
-		s.addNetwork(w)
+		cs.env.addNetwork(w)
 	}
 	all := map[string]spec.NetworkConfig{on.ID: c}
 	maps.Copy(all, w.Configs)
-	w.Configs, w.Version = all, s.index
-	s.event("network", "create", w.ID, w.Name, "driver", w.Driver)
+	w.Configs, w.Version = all, cs.env.Index()
+	cs.env.event("network", "create", w.ID, w.Name, "driver", w.Driver)
 	return Result{Network: new(w.Network)}
 }
 
@@ -99,7 +100,7 @@ func checkedConfig(c spec.NetworkConfig) (spec.NetworkConfig, error) {
 }
 
 func (cs configs) count(node string) (n int) {
-	for _, w := range cs.s.networks {
+	for _, w := range cs.networks {
 		if _, has := w.Configs[node]; has {
 			n++
 		}
@@ -109,8 +110,8 @@ func (cs configs) count(node string) (n int) {
 
 // users returns the networks that are made from a config-only network, by ID.
 func (cs configs) users(name string) (out []*network) {
-	for _, id := range slices.Sorted(maps.Keys(cs.s.networks)) {
-		if w := cs.s.networks[id]; w.ConfigFrom == name {
+	for _, id := range slices.Sorted(maps.Keys(cs.networks)) {
+		if w := cs.networks[id]; w.ConfigFrom == name {
 			out = append(out, w)
 		}
 	}
@@ -119,9 +120,9 @@ func (cs configs) users(name string) (out []*network) {
 
 // renew gives a network other settings, and tells its nodes and services.
 func (cs configs) renew(w *network, next spec.Network) {
-	w.Network, w.Version = next, cs.s.index
-	cs.s.markNetwork(w)
-	cs.s.replanAll()
+	w.Network, w.Version = next, cs.env.Index()
+	cs.env.markNetwork(w)
+	cs.env.replanAll()
 }
 
 // grown returns the settings and address spaces of a network with a further node's config.
@@ -130,7 +131,7 @@ func (cs configs) grown(w *network, on *node, c spec.NetworkConfig) (*network, e
 	if err := takeConfig(&n, on, c); err != nil {
 		return nil, fmt.Errorf("network %s uses it: %w", w.Name, err)
 	}
-	if err := (lans{cs.s}).checkShared(n); err != nil {
+	if err := cs.checkShared(n); err != nil {
 		return nil, err
 	}
 	next, err := newNetwork(n)
@@ -142,7 +143,7 @@ func (cs configs) grown(w *network, on *node, c spec.NetworkConfig) (*network, e
 
 // fill gives a new network the settings of its config-only network.
 func (cs configs) fill(n *spec.Network) error {
-	from, err := cs.s.network(n.ConfigFrom)
+	from, err := cs.env.network(n.ConfigFrom)
 	switch {
 	case !n.OnLAN():
 		return fmt.Errorf("--config-from is for the drivers %s and %s: give an overlay or a bridge its own settings",
@@ -157,7 +158,7 @@ func (cs configs) fill(n *spec.Network) error {
 	}
 	n.ConfigFrom = from.Name
 	for _, id := range slices.Sorted(maps.Keys(from.Configs)) {
-		if on := cs.s.nodes[id]; on != nil {
+		if on := cs.nodes[id]; on != nil {
 			if err := takeConfig(n, on, from.Configs[id]); err != nil {
 				return err
 			}
@@ -213,7 +214,7 @@ func takeConfig(n *spec.Network, on *node, c spec.NetworkConfig) error {
 
 // remove takes a node's config away, or those of all nodes if node is empty.
 func (cs configs) remove(w *network, node string) Result {
-	s, users := cs.s, cs.users(w.Name)
+	users := cs.users(w.Name)
 	if _, has := w.Configs[node]; node != "" && !has {
 		return Result{Err: &NotFoundError{"network", w.Name}}
 	}
@@ -230,13 +231,13 @@ func (cs configs) remove(w *network, node string) Result {
 	}
 	out := w.Network
 	if last {
-		delete(s.networks, w.ID)
-		delete(s.netNames, w.Name)
+		delete(cs.networks, w.ID)
+		delete(cs.names, w.Name)
 	} else {
 		w.Network = w.Clone()
 		delete(w.Configs, node)
-		w.Version = s.index
+		w.Version = cs.env.Index()
 	}
-	s.event("network", "remove", w.ID, w.Name, "driver", w.Driver)
+	cs.env.event("network", "remove", w.ID, w.Name, "driver", w.Driver)
 	return Result{Network: &out}
 }

@@ -26,25 +26,23 @@ type nodeDevices struct {
 	Devices []spec.Device `json:"devices,omitempty" level:"19"`
 }
 
-// LANReports applies the reports of nodes to a State.
-type LANReports struct{ State *State }
-
-// IsNews reports whether a command would change the state.
-func (r LANReports) IsNews(c *ReportLAN) bool {
-	n := r.State.nodes[c.Node]
+// IsNews reports whether the command would change a state.
+func (c *ReportLAN) IsNews(s *State) bool {
+	l := s.lans
+	n := l.nodes[c.Node]
 	return n != nil && (!slices.EqualFunc(n.devices, c.Devices, spec.Device.Equal) ||
-		slices.ContainsFunc(c.Taken, func(x TakenAddress) bool { return r.replaceable(x, n) >= 0 }))
+		slices.ContainsFunc(c.Taken, func(x TakenAddress) bool { return l.replaceable(x, n) >= 0 }))
 }
 
-func (r LANReports) apply(c *ReportLAN) Result {
-	n := r.State.nodes[c.Node]
+func (l lans) report(c *ReportLAN) Result {
+	n := l.nodes[c.Node]
 	if n == nil {
 		return Result{Err: &NotFoundError{"node", c.Node}}
 	}
 	n.devices = append([]spec.Device(nil), c.Devices...)
 	for _, x := range c.Taken {
-		if i := r.replaceable(x, n); i >= 0 {
-			r.replace(x, i)
+		if i := l.replaceable(x, n); i >= 0 {
+			l.replace(x, n.tasks[x.Task], i)
 		}
 	}
 	return Result{}
@@ -52,14 +50,14 @@ func (r LANReports) apply(c *ReportLAN) Result {
 
 // replaceable returns the index of the attachment with the address, or -1 if the task has to keep it. It keeps one that
 // a user has chosen, and one that its slot has used before: the slot's last task may be the machine that answers.
-func (r LANReports) replaceable(x TakenAddress, n *node) int {
-	s, t := r.State, n.tasks[x.Task]
+func (l lans) replaceable(x TakenAddress, n *node) int {
+	t := n.tasks[x.Task]
 	if t == nil || !t.Live() {
 		return -1
 	}
-	v := s.services[t.Service]
+	v := l.services[t.Service]
 	return slices.IndexFunc(t.Attachments, func(a spec.Attachment) bool {
-		w := s.networks[a.Network]
+		w := l.networks[a.Network]
 		if w == nil || !w.OnLAN() || !slices.Contains(a.Addrs, x.Addr) || a.Fixed || a.Leaving != 0 || t.wiredTo(a) {
 			return false
 		}
@@ -83,10 +81,9 @@ func (t *task) wiredTo(a spec.Attachment) bool {
 }
 
 // replace gives the task's i-th attachment another address, and lets the taken one rest.
-func (r LANReports) replace(x TakenAddress, i int) {
-	s, t := r.State, r.State.tasks[x.Task]
+func (l lans) replace(x TakenAddress, t *task, i int) {
 	as := spec.CloneAttachments(t.Attachments)
-	v, w, holder, slot := s.services[t.Service], s.networks[as[i].Network], t.holder(), -1
+	v, w, holder, slot := l.services[t.Service], l.networks[as[i].Network], t.holder(), -1
 	if v.keptFor(t.Slot, w.ID) != nil {
 		holder = v.slotHolder(t.Slot)
 		slot, _ = v.findSlotAddrs(t.Slot, w.ID)
@@ -95,14 +92,14 @@ func (r LANReports) replace(x TakenAddress, i int) {
 	if err != nil {
 		return
 	}
-	s.release(w.ID, []netip.Addr{x.Addr}, holder)
+	l.env.release(w.ID, []netip.Addr{x.Addr}, holder)
 	w.rest([]netip.Addr{x.Addr}, t.seq)
 	as[i].Addrs[slices.Index(as[i].Addrs, x.Addr)] = other
 	if t.Attachments = as; slot >= 0 {
 		v.SlotAddrs = slices.Clone(v.SlotAddrs)
 		v.SlotAddrs[slot].Addrs = slices.Clone(as[i].Addrs)
 	}
-	s.touchTask(t)
+	l.env.touchTask(t)
 }
 
 // noteUsed marks the addresses on LANs that a task has answered for. v may be nil.

@@ -48,7 +48,7 @@ var Levels = []string{
 	17: "options of routes; trusted proxies; DNS challenges; orders that outlast a leader; routes that move in one step; " +
 		"stack files end canaries; the time of a failover",
 	18: "addresses that stay with their slots; networks with multicast",
-	19: "networks on the LAN",
+	19: "networks on the LAN; backends outside of the cluster",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.

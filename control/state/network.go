@@ -77,7 +77,7 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
 	if n.ConfigOnly() {
-		return configs{s}.add(n)
+		return s.lans.configs().add(n)
 	}
 	if _, ok := s.netNames[n.Name]; ok {
 		return Result{Err: failf(ErrExists, "network %s exists already", n.Name)}
@@ -105,12 +105,12 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 		n.Node = ""
 	}
 	if n.ConfigFrom != "" {
-		if err := (configs{s}).fill(&n); err != nil {
+		if err := s.lans.configs().fill(&n); err != nil {
 			return fail(ErrInvalid, err)
 		}
 	}
 	taken, err := s.blocks(c.HostRoutes), spec.ValidateOptions(n.Options)
-	if l := (lans{s}); n.OnLAN() {
+	if l := s.lans; n.OnLAN() {
 		taken, err = l.blocks(), cmp.Or(l.checkNew(n, c), l.checkShared(n))
 	}
 	if err != nil {
@@ -305,7 +305,7 @@ func (s *State) removeNetwork(c *RemoveNetwork) Result {
 		return Result{Err: err}
 	}
 	if n.ConfigOnly() {
-		return configs{s}.remove(n, c.Node)
+		return s.lans.configs().remove(n, c.Node)
 	}
 	if c.Node != "" {
 		return Result{Err: &NotFoundError{"network", c.Ref}}

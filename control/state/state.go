@@ -27,6 +27,8 @@ type State struct {
 	blobs      map[string]*spec.Blob // secrets and configs
 	volumes    volumes
 	writers    writers
+	outside    outside
+	lans       lans
 	addresses  []spec.Address // floating, by ID; replaced, never changed
 
 	users    users
@@ -160,6 +162,8 @@ func New() *State {
 	}
 	s.volumes, s.users, s.certificates = volumes{newLedger(), s}, newUsers(s), newCertificates(s)
 	s.writers.env = s
+	s.lans = lans{s.networks, s.netNames, s.nodes, s.services, s}
+	s.outside = outside{s, s.networks, map[string]*service{}}
 	return s
 }
 
@@ -540,6 +544,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.updateService(c.UpdateService)
 	case c.JudgeCanary != nil:
 		return s.judgeCanary(c.JudgeCanary)
+	case c.ObserveBackends != nil:
+		return s.outside.observe(c.ObserveBackends)
 	case c.RemoveService != nil:
 		return s.removeService(c.RemoveService)
 	case c.CreateTask != nil:
@@ -561,7 +567,7 @@ func (s *State) dispatch(c Command) Result {
 	case c.SetCutOff != nil:
 		return c.SetCutOff.apply(s.nodes, s.setNode)
 	case c.ReportLAN != nil:
-		return LANReports{s}.apply(c.ReportLAN)
+		return s.lans.report(c.ReportLAN)
 	case c.RemoveNode != nil:
 		return s.removeNode(c.RemoveNode)
 	case c.ReportTasks != nil:

@@ -195,7 +195,7 @@ func (s *State) createTask(c *CreateTask) Result {
 	if err := s.checkOwner(c, n); err != nil {
 		return Result{Err: err}
 	}
-	if err := cmp.Or(s.onNode(c.Name, n, nets), (lans{s}).checkTask(c.Name, n, c.Spec.Owner, nets)); err != nil {
+	if err := cmp.Or(s.onNode(c.Name, n, nets), s.lans.checkTask(c.Name, n, c.Spec.Owner, nets)); err != nil {
 		return Result{Err: err}
 	}
 	if len(c.Docker) > spec.MaxDocker {
