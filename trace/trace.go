@@ -634,11 +634,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 			p.Cause = cause.New(cause.NodeDown, cause.Node, n.Name)
 			return p, nil
 		}
-		if onLAN != nil {
-			if next.LanTask = onLAN.GetId(); onLAN.GetNode() != on {
-				p.Doubts = append(p.Doubts, "the switches and routers between "+node+" and "+c.Nodes[i].Name)
-			}
-		}
+		next.LanTask = onLAN.GetId()
 		came = leg{on, c.Nodes[i].Id, encryptedTo(c.Nodes[i], to)}
 		on, req = came.to, next
 	}

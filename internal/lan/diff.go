@@ -246,8 +246,8 @@ func (p *plan) unplug(port *Port, why string) {
 }
 
 func (p *plan) announce(port *Port) {
-	due, any := p.have.Due[port.Place]
-	if !any {
+	due, planned := p.have.Due[port.Place]
+	if !planned {
 		return
 	}
 	if !p.now.Before(due) {

@@ -133,10 +133,10 @@ func (*Target) Diff(want Want, have State, now time.Time) ([]reconcile.Op, time.
 func (*Target) Same(a, b Want) bool { return reflect.DeepEqual(a, b) }
 
 // Apply implements reconcile.Target.
-func (t *Target) Apply(_ context.Context, any reconcile.Op) error {
-	o, ok := any.(op)
+func (t *Target) Apply(_ context.Context, planned reconcile.Op) error {
+	o, ok := planned.(op)
 	if !ok {
-		return fmt.Errorf("%s: unknown operation %T", any.Object(), any)
+		return fmt.Errorf("%s: unknown operation %T", planned.Object(), planned)
 	}
 	switch o.verb {
 	case release:
