@@ -299,7 +299,7 @@ func TestLANFromConfigs(t *testing.T) {
 // TestLANInGuest needs ipvlan and VLANs.
 func TestLANInGuest(t *testing.T) {
 	if !inVM {
-		t.Skip("needs the guest's kernel")
+		t.Skip("needs the guest's kernel: runs in the guest")
 	}
 	s := office{own(t, "lanvm", lab.Options{Nodes: 3, Managers: 1, IP: lab.Dual})}
 	s.ok("node1", "shoal net create app")
