@@ -2,13 +2,10 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"net/netip"
-	"slices"
 
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/dataplane"
-	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -60,23 +57,7 @@ func (m sources) Gone(ctx context.Context, gone map[string][]netip.Addr) {
 	ctx, cancel := context.WithTimeout(ctx, runner.DrainTimeout)
 	defer cancel()
 	_ = m.data.Applied(ctx)
-	sandboxes, _ := m.tasks.Sandboxes()
-	for _, sb := range sandboxes {
-		var addrs []netip.Addr
-		for _, a := range sb.Attachments {
-			for _, x := range gone[a.Network] {
-				if !slices.Contains(a.Addrs, x) {
-					addrs = append(addrs, x)
-				}
-			}
-		}
-		if len(addrs) == 0 || sb.Netns == "" || m.ctx.Err() != nil {
-			continue
-		}
-		if err := m.cfg.Runtime.Reset(m.ctx, sb.Task, addrs); err != nil && !errors.Is(err, runtime.ErrNotFound) {
-			m.log.Debug("can't reset connections to a removed virtual IP", "task", sb.Name, "error", err)
-		}
-	}
+	m.tasks.ResetConnections(m.ctx, gone)
 }
 
 // StandIn implements dataplane.StandIns.

@@ -160,7 +160,7 @@ func TestBadInput(t *testing.T) {
 		"gateway":              {newNet(&shoalv1.CreateNetworkRequest{Name: "x", Subnets: []string{"10.1.0.0/24"}, Gateways: []string{"g"}}), invalid, `"g"`},
 		"gateway outside":      {newNet(&shoalv1.CreateNetworkRequest{Name: "x", Subnets: []string{"10.1.0.0/24"}, Gateways: []string{"10.2.0.1"}}), invalid, "10.2.0.1"},
 		"ip range":             {newNet(&shoalv1.CreateNetworkRequest{Name: "x", IpRanges: []string{"r"}}), invalid, `"r"`},
-		"driver":               {newNet(&shoalv1.CreateNetworkRequest{Name: "x", Driver: "macvlan"}), invalid, "macvlan"},
+		"driver":               {newNet(&shoalv1.CreateNetworkRequest{Name: "x", Driver: "weave"}), invalid, "weave"},
 		"mtu":                  {newNet(&shoalv1.CreateNetworkRequest{Name: "x", Mtu: 1}), invalid, "MTU 1"},
 		"option":               {newNet(&shoalv1.CreateNetworkRequest{Name: "x", Options: map[string]string{"colour": "red"}}), invalid, "colour"},
 		"bridge without node":  {newNet(&shoalv1.CreateNetworkRequest{Name: "x", Driver: "bridge"}), invalid, "node"},

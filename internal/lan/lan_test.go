@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/announce"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -62,7 +62,7 @@ var (
 
 func onBench(t *testing.T, parent string, test func(*bench)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		m := &machine{links: map[Place]Link{}, host: Host{Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.7")}, Devices: []HostDevice{
 			{Name: "ens18", Index: 2, MTU: 1500, Carrier: true, Addrs: []netip.Prefix{netip.MustParsePrefix("192.0.2.7/24")}},
 		}}}
