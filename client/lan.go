@@ -9,26 +9,25 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// CreateNetworkConfig creates a config-only network for req.Node, or else for the agent's node, and returns its ID.
-// Unlike other networks, a worker can create that for itself.
-func (c *Client) CreateNetworkConfig(ctx context.Context, req *shoalv1.CreateNetworkRequest) (string, error) {
+// CreateNetworkConfig creates a config-only network for req.Node, or else for the agent's node.
+// A worker can create one for itself, and then learns only its ID.
+func (c *Client) CreateNetworkConfig(ctx context.Context, req *shoalv1.CreateNetworkRequest) (*shoalv1.Network, error) {
 	info, err := c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	self := info.Msg.GetNode()
 	if req.ConfigOnly = true; req.GetNode() == "" || req.GetNode() == self.GetName() {
 		req.Node = self.GetId()
 	}
 	if self.GetRole() != spec.RoleWorker || req.GetNode() != self.GetId() {
-		made, err := c.CreateNetwork(ctx, req)
-		return made.GetId(), err
+		return c.CreateNetwork(ctx, req)
 	}
 	resp, err := c.Control.ConfigureNetwork(ctx, connect.NewRequest(&shoalv1.ConfigureNetworkRequest{Node: self.GetId(), Create: req}))
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	return resp.Msg.GetId(), nil
+	return &shoalv1.Network{Id: resp.Msg.GetId()}, nil
 }
 
 // RemoveWorkerConfig removes a worker's own config-only network. It reports false if the agent's node is no worker, or

@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -237,15 +238,19 @@ func (s *Server) networkCreate(w http.ResponseWriter, r *http.Request) error {
 	if req.GetName() == containers.Bridge {
 		return status(http.StatusForbidden, "operation is not permitted on predefined %s network", req.GetName())
 	}
-	if req.GetConfigOnly() {
-		return createConfig(s, w, r, in, req)
-	}
-	if spec.OnLAN(req.GetDriver()) && in.Scope != "swarm" {
+	var m *shoalv1.InfoResponse
+	create := s.c.CreateNetwork
+	switch {
+	case req.GetConfigOnly(): // which a worker may create, too
+		create = s.c.CreateNetworkConfig
+		if m, err = s.info(r.Context()); err == nil && (localState(m) != swarm.LocalNodeStateActive || isManager(m)) {
+			_, err = s.ownCluster(r.Context())
+		}
+	case spec.OnLAN(req.GetDriver()) && in.Scope != "swarm":
 		_, err = s.ownCluster(r.Context())
-	} else if req.GetDriver() != spec.DriverBridge {
+	case req.GetDriver() != spec.DriverBridge:
 		err = s.needManager(r.Context())
-	} else {
-		var m *shoalv1.InfoResponse
+	default:
 		m, err = s.ownCluster(r.Context())
 		req.Node = m.GetNode().GetId() // as in Docker, it is this engine's
 	}
@@ -256,7 +261,7 @@ func (s *Server) networkCreate(w http.ResponseWriter, r *http.Request) error {
 	if len(req.IpamOptions) > 0 && !s.atLevel(r.Context(), spec.LevelTeams) {
 		req.IpamOptions = nil
 	}
-	n, err := s.c.CreateNetwork(r.Context(), req)
+	n, err := create(r.Context(), req)
 	if err != nil {
 		if code, _ := statusOf(err); code == http.StatusConflict {
 			return status(code, "network with name %s already exists", in.Name)

@@ -61,12 +61,9 @@ func netCreate(c *cli.Env) *cobra.Command {
 			if req.Policy == spec.PolicyAllow {
 				req.Policy = "" // the default, which older managers know
 			}
+			create := c.API().CreateNetwork
 			if req.ConfigOnly {
-				id, err := c.API().CreateNetworkConfig(cmd.Context(), req)
-				if err == nil {
-					fmt.Fprintln(c.Out, id)
-				}
-				return err
+				create = c.API().CreateNetworkConfig
 			}
 			if req.Driver == spec.DriverBridge && req.Node == "" {
 				var err error
@@ -74,7 +71,7 @@ func netCreate(c *cli.Env) *cobra.Command {
 					return err
 				}
 			}
-			made, err := c.API().CreateNetwork(cmd.Context(), req)
+			made, err := create(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
