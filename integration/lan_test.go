@@ -145,7 +145,7 @@ func (s office) replicas() {
 	s.fails("node1", "has the address 172.30.0.192", "shoal run --rm --network lan --ip 172.30.0.192 -- true")
 
 	t := s.running("web")[0]
-	netns, addr := casting{s.site}.netns(t.Name), t.Attachments[0].Addrs[0]
+	netns, addr := casting(s).netns(t.Name), t.Attachments[0].Addrs[0]
 	for _, from := range []string{"web.2", t.NodeName, "node2", "172.30.0.254"} {
 		if out := s.ok("node1", "shoal trace %s %s:80", from, addr); !strings.Contains(out, "reaches web.1") {
 			s.Errorf("trace from %s:\n%s", from, out)
@@ -177,7 +177,7 @@ func (s office) besideOverlay() {
 	t := s.only("both")
 	s.answers(t, s.outsideNetns(), time.Second, "172.30.0.1:8080", "172.30.0.2:8080", "172.30.0.3:8080")
 	s.answers(t, s.outsideNetns(), time.Second, t.Attachments[1].Addrs...)
-	netns := casting{s.site}.netns(t.Name)
+	netns := casting(s).netns(t.Name)
 	if way := s.ip(netns, "route get 198.51.100.1"); !strings.Contains(way, "via 172.30.0.254 dev eth1") {
 		s.Errorf("the default route: %s", way)
 	}
@@ -245,7 +245,7 @@ func TestLANFromConfigs(t *testing.T) {
 	manager.must("network create -d macvlan --scope swarm --config-from cfg lan")
 	manager.prints("swarm/cfg", "network inspect -f {{.Scope}}/{{.ConfigFrom.Network}} lan")
 	s.ok("node1", "shoal svc create -d --name web --replicas 2 --network lan --hostname {{.Task.ID}} -- %s/whoami", bin)
-	casting{s.site}.says("no node has the config-only network cfg", "shoal svc ps --no-trunc web")
+	casting(s).says("no node has the config-only network cfg", "shoal svc ps --no-trunc web")
 	s.fails("node1", "node node1 lacks device eth1", "shoal run --rm --node node1 --network lan -- true")
 
 	s.dockerCLI("node2").must(config, "ens18", "192.0.2.64/30")

@@ -60,20 +60,20 @@ func TestNetworkOptions(t *testing.T) {
 		t.Errorf("prune: %q", got)
 	}
 	for want, line := range map[string]string{
-		"option \"color\" is unknown":   "shoal net create --opt color=red x",
-		"want a number of bytes":        "shoal net create --opt mtu=big x",
-		"overlaps 10.77.0.0/24 of":      "shoal net create --subnet 10.77.0.0/16 x",
-		"overlaps the host's route":     "shoal net create --subnet 172.30.0.0/16 x",
-		"host bits set":                 "shoal net create --subnet 10.99.0.1/24 x",
+		"option \"color\" is unknown": "shoal net create --opt color=red x",
+		"want a number of bytes":      "shoal net create --opt mtu=big x",
+		"overlaps 10.77.0.0/24 of":    "shoal net create --subnet 10.77.0.0/16 x",
+		"overlaps the host's route":   "shoal net create --subnet 172.30.0.0/16 x",
+		"host bits set":               "shoal net create --subnet 10.99.0.1/24 x",
 		"driver \"weave\" is unknown": "shoal net create -d weave x",
-		"network wide exists already":   "shoal net create wide",
-		"no such network: nosuch":       "shoal net inspect nosuch",
-		"is built in":                   "shoal net rm host",
-		"filter \"colour=red\"":         "shoal net ls -f colour=red",
-		"type is one of builtin":        "shoal net ls -f type=red",
-		"with different values":         "shoal net create -o icc=false -o com.docker.network.bridge.enable_icc=true x",
-		"no such node: nosuch":          "shoal ps -f node=nosuch",
-		"state is one of":               "shoal ps -f state=red",
+		"network wide exists already": "shoal net create wide",
+		"no such network: nosuch":     "shoal net inspect nosuch",
+		"is built in":                 "shoal net rm host",
+		"filter \"colour=red\"":       "shoal net ls -f colour=red",
+		"type is one of builtin":      "shoal net ls -f type=red",
+		"with different values":       "shoal net create -o icc=false -o com.docker.network.bridge.enable_icc=true x",
+		"no such node: nosuch":        "shoal ps -f node=nosuch",
+		"state is one of":             "shoal ps -f state=red",
 	} {
 		s.fails("node1", want, "%s", line)
 	}

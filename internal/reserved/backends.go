@@ -1,6 +1,6 @@
 package reserved
 
-// TableBackends, after the instance's name, is the host's table that leads to servers outside of the cluster. It exists
+// TableBackends follows the instance's name in the host's table that leads to servers outside of the cluster. It exists
 // only while one of the node's networks has a service with backends.
 const TableBackends = "-backends"
 
