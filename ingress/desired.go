@@ -370,10 +370,7 @@ func join(as []netip.Addr) string {
 
 // TableName is the name of an agent's nftables table in the host's namespace.
 func TableName(instance string) string {
-	if !strings.HasPrefix(instance, "shoal") {
-		instance = "shoal-" + instance
-	}
-	return instance + reserved.TablePublish
+	return reserved.HostTable(instance, reserved.TablePublish)
 }
 
 // DevPrefix begins the names of the host's ends of networks' ways out. It, and

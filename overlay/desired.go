@@ -405,10 +405,7 @@ func ifName(prefix, id string) string { return reserved.Device(prefix, id) }
 
 // HostTable is the name of an agent's nftables table in the host's namespace.
 func HostTable(instance string) string {
-	if !strings.HasPrefix(instance, "shoal") {
-		instance = "shoal-" + instance
-	}
-	return instance + reserved.TableEgress
+	return reserved.HostTable(instance, reserved.TableEgress)
 }
 
 // MembersTable is the name of an agent's nftables table of VXLAN members, in the

@@ -109,9 +109,12 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 			return fail(ErrInvalid, err)
 		}
 	}
-	taken, err := s.blocks(c.HostRoutes), spec.ValidateOptions(n.Options)
-	if l := s.lans; n.OnLAN() {
-		taken, err = l.blocks(), cmp.Or(l.checkNew(n, c), l.checkShared(n))
+	var taken []ipam.Block
+	var err error
+	if n.OnLAN() {
+		taken, err = s.lans.blocks(), cmp.Or(s.lans.checkNew(n, c), s.lans.checkShared(n))
+	} else {
+		taken, err = s.blocks(c.HostRoutes), spec.ValidateOptions(n.Options)
 	}
 	if err != nil {
 		return fail(ErrInvalid, err)

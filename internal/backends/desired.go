@@ -2,7 +2,6 @@ package backends
 
 import (
 	"net/netip"
-	"strings"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/reserved"
@@ -53,8 +52,5 @@ func StandIns(v *spec.View, server spec.OutsideServer) (out []spec.StandIn) {
 
 // TableName returns the name of an agent's table in the host's namespace.
 func TableName(instance string) string {
-	if !strings.HasPrefix(instance, "shoal") {
-		instance = "shoal-" + instance
-	}
-	return instance + reserved.TableBackends
+	return reserved.HostTable(instance, reserved.TableBackends)
 }

@@ -19,3 +19,11 @@ func Device(prefix, id string) string {
 	}
 	return prefix + id
 }
+
+// HostTable names one of an agent's nftables tables in the host's namespace. Each such name begins with "shoal".
+func HostTable(instance, suffix string) string {
+	if !strings.HasPrefix(instance, "shoal") {
+		instance = "shoal-" + instance
+	}
+	return instance + suffix
+}
