@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 19
+const Level = 20
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -49,6 +49,7 @@ var Levels = []string{
 		"stack files end canaries; the time of a failover",
 	18: "addresses that stay with their slots; networks with multicast",
 	19: "networks on the LAN; backends outside of the cluster",
+	20: "the mesh; encryption for networks and clusters that exist",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.
