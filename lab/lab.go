@@ -8,6 +8,8 @@
 //	│ shoal agent│ │ shoal agent│ │ shoal agent│        the real binary, own state
 //	└────────────┘ └────────────┘ └────────────┘
 //
+// A [Site] puts some of the nodes behind a router, whose uplink is a port of that bridge.
+//
 // A node's agent is told its instance name, so that the namespaces it makes
 // (shoal-node1-net-…, shoal-node1-task-…) can stand beside the others' in
 // /run/netns. What a lab is made of is written to lab.json before it is made,
@@ -80,6 +82,10 @@ type Options struct {
 	// Cable joins a node to the underlay. It puts a device with the given name into each of the two
 	// network namespaces. If it is nil, the devices are a veth pair.
 	Cable func(nodeNetns, device, underlayNetns, port string) error
+	// Sites are LANs behind routers. The nodes that are in none are on the underlay.
+	Sites []Site
+	// Mesh creates a cluster with the mesh. Only node1 is told which address to advertise.
+	Mesh bool
 }
 
 // Node is one node of a lab.
@@ -89,8 +95,9 @@ type Node struct {
 	Addr   netip.Addr `json:"addr"`           // which it advertises
 	Addr6  netip.Addr `json:"addr6,omitzero"` // in a lab with Dual
 	Socket string     `json:"socket"`
-	Dir    string     `json:"dir"` // data/, run/ and agent.log
-	PID    int        `json:"pid"` // of its agent; 0: not running
+	Dir    string     `json:"dir"`            // data/, run/ and agent.log
+	PID    int        `json:"pid"`            // of its agent; 0: not running
+	Site   string     `json:"site,omitempty"` // "": it is on the underlay. In a site, Addr is its address on the LAN
 }
 
 // Lab is a lab that is up, or was.
@@ -104,7 +111,11 @@ type Lab struct {
 	IP       string   `json:"ip,omitempty"` // see Options; "": IPv4
 	NodeList []Node   `json:"nodes"`
 	// Containerd is the process ID of the lab's containerd; 0: it has none.
-	Containerd int `json:"containerd,omitempty"`
+	Containerd int      `json:"containerd,omitempty"`
+	Mesh       bool     `json:"mesh,omitempty"`
+	Sites      []Router `json:"sites,omitempty"`
+	// Cuts are the pairs of nodes that partitions separate, in a lab with sites.
+	Cuts [][2]string `json:"cuts,omitempty"`
 
 	progress io.Writer
 }
@@ -174,6 +185,8 @@ func (l *Lab) change(fn func() error) error {
 		}
 	}
 	l.Containerd = now.Containerd
+	copy(l.Sites, now.Sites)
+	l.Cuts = now.Cuts
 	if err := fn(); err != nil {
 		return err
 	}
@@ -273,7 +286,7 @@ func Up(ctx context.Context, o Options) (_ *Lab, err error) {
 	if _, err := os.Stat(filepath.Join(dir, "lab.json")); err == nil {
 		return nil, fmt.Errorf("lab %s is up already: use it, or run 'shoal lab down%s' first", o.Name, nameFlag(o.Name))
 	}
-	l := &Lab{Name: o.Name, Dir: dir, Binary: o.Binary, MTU: o.MTU, IP: o.IP, progress: o.Progress}
+	l := &Lab{Name: o.Name, Dir: dir, Binary: o.Binary, MTU: o.MTU, IP: o.IP, Mesh: o.Mesh, progress: o.Progress}
 	if o.DataPath != "" {
 		l.Args = append(l.Args, "--data-path", o.DataPath)
 	}
@@ -283,6 +296,9 @@ func Up(ctx context.Context, o Options) (_ *Lab, err error) {
 	l.Args, l.Env = append(l.Args, o.AgentArgs...), o.AgentEnv
 	for i := 1; i <= o.Nodes; i++ {
 		l.NodeList = append(l.NodeList, l.node(i))
+	}
+	if err := l.planSites(o); err != nil {
+		return nil, err
 	}
 	if _, err := nl.Open(l.underlay()); err == nil {
 		return nil, fmt.Errorf("namespace %s exists, but no lab of that name does: remove it with 'ip netns del %s', or use another --name", l.underlay(), l.underlay())
@@ -305,6 +321,13 @@ func Up(ctx context.Context, o Options) (_ *Lab, err error) {
 	l.say("underlay %s, bridge br0, %s", l.underlay(), l.underlays())
 	if err := l.makeUnderlay(); err != nil {
 		return nil, err
+	}
+	for i := range l.Sites {
+		r := &l.Sites[i]
+		l.say("site %s: namespace %s, %s, LAN %s, NAT %s", r.Name, r.Netns, r.Public, r.Range, r.NAT)
+		if err := l.makeRouter(ctx, r); err != nil {
+			return nil, err
+		}
 	}
 	if o.Containers && hasContainerd() {
 		l.say("containerd, in %s", l.containerdDir())
@@ -330,8 +353,13 @@ func Up(ctx context.Context, o Options) (_ *Lab, err error) {
 	if o.NoInit {
 		return l, nil
 	}
-	l.say("node1: shoal init --advertise-addr %s", l.NodeList[0].Addr)
-	if _, err := l.Run(ctx, "node1", l.Binary, "init", "--advertise-addr", l.NodeList[0].Addr.String()); err != nil {
+	args := []string{l.Binary, "init"}
+	if l.Mesh {
+		args = append(args, "--mesh")
+	}
+	args = append(args, l.advertise(&l.NodeList[0])...)
+	l.say("node1: shoal %s", strings.Join(args[1:], " "))
+	if _, err := l.Run(ctx, "node1", args...); err != nil {
 		return nil, err
 	}
 	for i := range l.NodeList[1:] {
@@ -354,9 +382,18 @@ func (l *Lab) Join(ctx context.Context, n *Node, manager bool) error {
 		return err
 	}
 	token = strings.TrimSpace(token)
-	l.say("%s: shoal join --token %s… --advertise-addr %s %s    (a %s's)", n.Name, token[:min(14, len(token))], n.Addr, l.NodeList[0].Addr, role)
-	_, err = l.Run(ctx, n.Name, l.Binary, "join", "--token", token, "--advertise-addr", n.Addr.String(), l.NodeList[0].Addr.String())
+	args := append(l.advertise(n), l.NodeList[0].Addr.String())
+	l.say("%s: shoal join --token %s… %s    (a %s's)", n.Name, token[:min(14, len(token))], strings.Join(args, " "), role)
+	_, err = l.Run(ctx, n.Name, append([]string{l.Binary, "join", "--token", token}, args...)...)
 	return err
+}
+
+// advertise returns the flag that tells a node its address. In a mesh, only the first node needs it.
+func (l *Lab) advertise(n *Node) []string {
+	if l.Mesh && n.Name != l.NodeList[0].Name {
+		return nil
+	}
+	return []string{"--advertise-addr", n.Addr.String()}
 }
 
 func (l *Lab) node(i int) Node {
@@ -420,8 +457,8 @@ func (l *Lab) startAgent(n *Node) error {
 		return err
 	}
 	defer log.Close()
-	args := append([]string{"agent", "--node-name", n.Name, "--data-dir", filepath.Join(n.Dir, "data"), "--run-dir", filepath.Join(n.Dir, "run"),
-		"--hide", l.Dir, "--socket", n.Socket, "--instance", n.Netns, "--advertise-addr", n.Addr.String(), "--containerd", l.containerdAddress()}, l.Args...)
+	args := slices.Concat([]string{"agent", "--node-name", n.Name, "--data-dir", filepath.Join(n.Dir, "data"), "--run-dir", filepath.Join(n.Dir, "run"),
+		"--hide", l.Dir, "--socket", n.Socket, "--instance", n.Netns}, l.advertise(n), []string{"--containerd", l.containerdAddress()}, l.Args)
 	cmd := exec.Command(l.Binary, args...)
 	cmd.Dir = "/"
 	// A lab never calls a public CA. Older agents ignore the variable, where they would refuse a flag.
@@ -778,6 +815,10 @@ func (l *Lab) Down(ctx context.Context) error {
 	errs := []error{l.powerOff(ctx)}
 	for _, n := range l.NodeList {
 		errs = append(errs, nl.Remove(n.Netns))
+	}
+	for i := range l.Sites {
+		r := &l.Sites[i]
+		errs = append(errs, l.killAll(ctx, &Node{Netns: r.Netns, Dir: l.siteDir(r)}), nl.Remove(r.Netns))
 	}
 	if err := errors.Join(append(errs, nl.Remove(l.underlay()))...); err != nil {
 		return err

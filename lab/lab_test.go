@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"os"
@@ -18,10 +19,15 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/shoalnet/shoal/internal/delayline"
 	"github.com/shoalnet/shoal/internal/nl"
 )
 
 func TestMain(m *testing.M) {
+	if len(os.Args) == 4 && os.Args[2] == "delay-line" {
+		fmt.Println(delayline.Serve(context.Background(), os.Args[3]))
+		os.Exit(1)
+	}
 	if os.Getenv("LAB_TEST_AGENT") != "" {
 		fakeAgent()
 	}

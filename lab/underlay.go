@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -74,6 +75,22 @@ func (l *Lab) links() []link {
 	return []link{v4}
 }
 
+// linksOf returns the networks that a node's link is on, with their gateways.
+func (l *Lab) linksOf(n *Node) []link {
+	if r := l.router(n.Site); r != nil {
+		return []link{{r.Range, r.gateway()}}
+	}
+	return l.links()
+}
+
+// switchOf returns the namespace with the bridge that a node is plugged into.
+func (l *Lab) switchOf(n *Node) string {
+	if r := l.router(n.Site); r != nil {
+		return r.Netns
+	}
+	return l.underlay()
+}
+
 func (l *Lab) underlays() string {
 	var out []string
 	for _, u := range l.links() {
@@ -98,7 +115,7 @@ func enable6(ip string) error {
 
 // addAddr adds an address, which can be used at once: the lab knows that no other has it.
 func addAddr(link netlink.Link, p netip.Prefix) error {
-	a := &netlink.Addr{IPNet: &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}}
+	a := &netlink.Addr{IPNet: ipNet(p)}
 	if p.Addr().Is6() {
 		a.Flags = unix.IFA_F_NODAD
 	}
@@ -128,10 +145,10 @@ func (l *Lab) makeNode(n *Node, cable func(nodeNetns, device, underlayNetns, por
 	if cable == nil {
 		cable = vethPair
 	}
-	if err := cable(n.Netns, "eth0", l.underlay(), n.Name); err != nil {
+	if err := cable(n.Netns, "eth0", l.switchOf(n), n.Name); err != nil {
 		return fmt.Errorf("%s: add link: %w", n.Name, err)
 	}
-	err := nl.Do(l.underlay(), func() error {
+	err := nl.Do(l.switchOf(n), func() error {
 		br, err := netlink.LinkByName(bridge)
 		if err != nil {
 			return fmt.Errorf("underlay: %s: %w", bridge, err)
@@ -168,7 +185,7 @@ func (l *Lab) makeNode(n *Node, cable func(nodeNetns, device, underlayNetns, por
 
 // address gives a node's link its addresses and default routes.
 func (l *Lab) address(n *Node, eth netlink.Link) error {
-	for _, u := range l.links() {
+	for _, u := range l.linksOf(n) {
 		a := n.Addr
 		if a.Is4() && u.Addr().Is6() {
 			a = n.Addr6
@@ -195,7 +212,7 @@ func (l *Lab) setLink(n *Node, up bool) error {
 		}
 		return netlink.LinkSetUp(link)
 	}
-	if err := nl.Do(l.underlay(), func() error { return set(n.Name) }); err != nil {
+	if err := nl.Do(l.switchOf(n), func() error { return set(n.Name) }); err != nil {
 		return err
 	}
 	return nl.Do(n.Netns, func() error {
@@ -216,14 +233,17 @@ func (l *Lab) Readdress(node string, to netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	under := l.links()[0]
+	under := l.linksOf(n)[0]
+	if n.Site != "" && !under.Contains(to) {
+		return fmt.Errorf("%s is not in the range %s of site %s", to, under.Prefix, n.Site)
+	}
 	if !under.Contains(to) {
 		return fmt.Errorf("%s is not in the lab's underlay %s", to, under.Prefix)
 	}
 	old := n.Addr
 	if err := l.change(func() error {
 		n.Addr = to
-		return nil
+		return l.applyCuts(context.Background())
 	}); err != nil {
 		return err
 	}
@@ -261,6 +281,15 @@ func (l *Lab) Partition(a, b []string) error {
 			}
 		}
 	}
+	if err := l.setCuts(func() {
+		for _, x := range a {
+			for _, y := range b {
+				l.Cuts = append(l.Cuts, [2]string{x, y})
+			}
+		}
+	}); err != nil {
+		return err
+	}
 	return l.nft(func(c *nftables.Conn) {
 		table := c.AddTable(&nftables.Table{Family: nftables.TableFamilyBridge, Name: partitionTable})
 		chain := c.AddChain(&nftables.Chain{Name: "forward", Table: table, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookForward, Priority: nftables.ChainPriorityFilter})
@@ -285,6 +314,9 @@ func ifname(s string) []byte { return append([]byte(s), make([]byte, 16-len(s)).
 
 // Heal ends all partitions.
 func (l *Lab) Heal() error {
+	if err := l.setCuts(func() { l.Cuts = nil }); err != nil {
+		return err
+	}
 	return l.nft(func(c *nftables.Conn) {
 		// Adding it first makes the deletion of an absent one no error.
 		t := c.AddTable(&nftables.Table{Family: nftables.TableFamilyBridge, Name: partitionTable})

@@ -21,7 +21,7 @@ func New(c *cli.Env) *cobra.Command {
 	var name string
 	cmd := cli.Group("lab", "Run several nodes on this machine, to try Shoal", nil,
 		labUp(c, &name), labLs(c, &name), labExec(c, &name), labNode(c, &name, "kill NODE", "Kill a node's agent and tasks, and cut its network link"),
-		labNode(c, &name, "start NODE", "Start a killed node again"), labPartition(c, &name), labHeal(c, &name), labLoad(c, &name), labDown(c, &name))
+		labNode(c, &name, "start NODE", "Start a killed node again"), labPartition(c, &name), labHeal(c, &name), labSite(c, &name), labDelayLine(), labLoad(c, &name), labDown(c, &name))
 	cmd.Example = `  shoal lab up --nodes 3
   shoal lab exec node2 -- shoal node ls
   shoal lab kill node3
@@ -35,10 +35,17 @@ func New(c *cli.Env) *cobra.Command {
 func labUp(c *cli.Env, name *string) *cobra.Command {
 	o := lab.Options{}
 	var quiet, noContainers bool
+	var sites []string
 	cmd := &cobra.Command{Use: "up", Short: "Create a lab", Args: cli.Exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.Nodes == 0 || o.MTU == 0 || cmd.Flags().Changed("managers") && o.Managers == 0 {
 				return cli.UsageError(cmd, errors.New("--nodes, --managers and --mtu can't be 0")) // which is the default in Options
+			}
+			o.Sites = make([]lab.Site, len(sites))
+			for i, settings := range sites {
+				if err := setSite(&o.Sites[i], settings); err != nil {
+					return cli.UsageError(cmd, err)
+				}
 			}
 			o.Name, o.Containers = *name, !noContainers
 			if !quiet {
@@ -69,6 +76,8 @@ func labUp(c *cli.Env, name *string) *cobra.Command {
 	f.StringArrayVar(&o.AgentArgs, "agent-arg", nil, "additional argument for every agent, like --agent-arg=--gossip-port=7947 (repeatable)")
 	f.IntVar(&o.MTU, "mtu", 1500, "MTU of the network between the nodes, in bytes")
 	f.StringVar(&o.IP, "ip", lab.IPv4, "IP version of the network between the nodes: ipv4, ipv6 or dual")
+	f.BoolVar(&o.Mesh, "mesh", false, "create the cluster with the mesh, so that nodes behind a NAT can join")
+	f.StringArrayVar(&sites, "site", nil, "put nodes behind a router, like name=home,nodes=2+3; further keys: nat=keep|random|open, range=CIDR, mtu=1492, udp=off, icmp=off, delay=50ms (each way), jitter=10ms, loss=1% (repeatable)")
 	f.BoolVar(&noContainers, "no-containers", false, "don't start containerd; nodes then run only installed programs, not images")
 	f.BoolVar(&o.NoInit, "no-init", false, "start the agents, but don't create a cluster")
 	f.BoolVarP(&quiet, "quiet", "q", false, "suppress output")
@@ -108,6 +117,10 @@ func labLs(c *cli.Env, name *string) *cobra.Command {
 				rows = append(rows, []string{n.Name, n.Addr.String(), n.Netns, agent, n.Dir})
 			}
 			c.Table(rows)
+			if len(l.Sites) > 0 {
+				fmt.Fprintln(c.Out)
+				c.Table(siteRows(l))
+			}
 			return nil
 		}}
 	c.OutputFlag(cmd, "json")
