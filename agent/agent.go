@@ -402,6 +402,7 @@ func (a *Agent) handler(local bool) http.Handler {
 		node(w, r)
 	})
 	mux.Handle("POST "+peer.GreetingPath, inCluster(func(m *member) http.Handler { return m.finder }))
+	mux.Handle("POST "+peer.MeshPath, inCluster(func(m *member) http.Handler { return m.mesh }))
 	mux.HandleFunc(healthPattern, a.health)
 	mux.HandleFunc("GET /health/{port}", a.health)
 	if local {

@@ -13,6 +13,7 @@ import (
 func (m *member) assign(a *assignment.Assignment) {
 	self, relisted := m.self.Get().NodeID, m.assigned.Take(a)
 	m.directory.Take(a)
+	m.mesh.Take(a)
 	if a.Trust != nil && len(a.Trust.Roots) > 0 {
 		// They are saved by m.renewal.
 		if err := m.creds.SetRoots(a.Trust.Roots); err != nil {

@@ -25,6 +25,7 @@ import (
 	"github.com/shoalnet/shoal/internal/backends"
 	"github.com/shoalnet/shoal/internal/defaults"
 	"github.com/shoalnet/shoal/internal/lan"
+	"github.com/shoalnet/shoal/internal/mesh"
 	"github.com/shoalnet/shoal/internal/multicast"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/peer"
@@ -144,6 +145,7 @@ type Config struct {
 	Multicast      multicast.Kernel         // nil: no network carries multicast on this node
 	Backends       backends.Kernel          // nil: the node reaches no backends outside of the cluster
 	Outside        backends.Network         // looks these up and checks them; zero: the node does neither
+	Mesh           mesh.Launcher            // nil: the node can't be in a cluster with the mesh
 	Proxy          ProxyMachine             // zero: the node serves no routes
 	Addresses      AddressMachine           // zero: the node holds no floating address
 	// VIPReason says why VIP was chosen.

@@ -30,6 +30,7 @@ func (m *member) checks() []doctor.Check {
 	return []doctor.Check{
 		checks.Membership,
 		m.address.Check,
+		m.mesh.Check,
 		m.renewal.Check,
 		checks.Version,
 		checks.Nodes{Gossip: m.g.Snapshot, Client: m.peer.NodesBy}.Check,

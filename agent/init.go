@@ -40,7 +40,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 	if a.identity().Cluster.ID != "" && !a.identity().Solo {
 		return nil, apierr.InCluster(a.identity().Cluster.ID)
 	}
-	cluster := state.Cluster{ID: spec.NewID(), SubnetSize: int(r.SubnetSize), DataPathPort: int(r.DataPathPort), Encrypt: r.Encrypt, Created: time.Now().UnixMilli()}
+	cluster := state.Cluster{ID: spec.NewID(), SubnetSize: int(r.SubnetSize), DataPathPort: int(r.DataPathPort), Encrypt: r.Encrypt, Mesh: r.GetMesh(), Created: time.Now().UnixMilli()}
 	if cluster.SubnetSize == 0 {
 		cluster.SubnetSize = DefaultSubnetSize
 	}
@@ -81,6 +81,13 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 	if err := checkPorts(ident); err != nil {
 		return nil, err
 	}
+	if cluster.Mesh {
+		if err := addrs.FitMesh(); err != nil {
+			return nil, apierr.Invalid("%w", err)
+		}
+		ident.Number = 1 // of every cluster's first node
+		ident.EnterMesh()
+	}
 	if err := a.clear(ctx); errors.Is(err, errHolds) && !r.GetEncrypt() {
 		resp, err := a.openSolo(ctx, ident, r.GetAutolock())
 		return connect.NewResponse(resp), err
@@ -101,6 +108,9 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 	ident.CA = root.Digest()
 	m, err := a.newMember(ident, creds)
 	if err != nil {
+		if cluster.Mesh {
+			err = errors.Join(err, a.forget())
+		}
 		return nil, connect.NewError(connect.CodeFailedPrecondition, err)
 	}
 	if r.Autolock {

@@ -5,26 +5,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/address"
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/agent/internal/joining"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/solo"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -40,7 +36,11 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		if m == nil || m.self.Get().Solo {
 			return nil, apierr.Precondition("this node is in no cluster, or hasn't started: see 'shoal doctor', or join with a token")
 		}
-		if err := rejoin(ctx, m.finder, req.Msg.GetRemote()); err != nil {
+		ask := m.finder.Ask
+		if m.self.Get().Cluster.Mesh {
+			ask = m.mesh.Ask
+		}
+		if err := rejoin(ctx, ask, req.Msg.GetRemote()); err != nil {
 			return nil, err
 		}
 		return connect.NewResponse(&shoalv1.JoinResponse{Cluster: m.self.Get().Cluster.ID, Node: api.Node(m.node())}), nil
@@ -61,7 +61,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	if remote == "" {
 		return nil, apierr.Invalid("no manager address given: add one, like 'shoal join 192.0.2.1'")
 	}
-	remote, err := managerAddr(remote)
+	remote, err := joining.ManagerAddr(remote)
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
@@ -70,10 +70,11 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
-	ident, err := a.newIdentity(identity.AddrFlags{
+	flags := identity.AddrFlags{
 		Advertise: r.GetAdvertiseAddr(), Listen: r.GetListenAddr(), DataPath: r.GetDataPathAddr(), V6: at.Addr().Is6(),
 		ControlPort: int(r.GetControlPort()),
-	}, r.Role)
+	}
+	ident, err := a.newIdentity(flags, r.Role)
 	if err != nil {
 		return nil, err
 	}
@@ -105,30 +106,19 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	joiner := peer.Joiner(remote, token.Digest)
 	defer joiner.CloseIdleConnections()
 	client := shoalv1connect.NewControlClient(joiner, "http://"+remote)
-	var managers []*shoalv1.NodeInfo // once they know this node
+	var managers []string // once they know this node
 	var goesOn string
 	err = func() error {
 		jctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		defer cancel()
 		node := m.node()
-		node.Availability = cmp.Or(r.Availability, node.Availability)
+		node.Availability, node.Mesh = cmp.Or(r.Availability, node.Availability), m.mesh.Offer()
 		resp, err := client.JoinNode(jctx, connect.NewRequest(&shoalv1.JoinNodeRequest{Node: api.Node(node), Token: token.Secret, Csr: csr}))
 		if err != nil {
-			var wrong *peer.WrongClusterError
-			var handshake *peer.HandshakeError
-			switch {
-			case errors.As(err, &wrong):
-				return connect.NewError(connect.CodePermissionDenied, wrong)
-			case errors.As(err, &handshake):
-				return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("%s responds, but isn't a manager of a cluster: %w", remote, handshake.Err))
-			}
-			if connect.CodeOf(err) == connect.CodeUnavailable {
-				return connect.NewError(connect.CodeUnavailable, fmt.Errorf("no manager answers at %s: check the address, and that port %s/tcp is open to this node: %w", remote, port(remote), err))
-			}
-			return err
+			return joining.Explain(remote, err)
 		}
-		managers = resp.Msg.Managers
-		if ident.Cluster, err = clusterOf(resp.Msg.Cluster); err != nil {
+		managers = joining.Addrs(resp.Msg.Managers)
+		if ident.Cluster, err = joining.ClusterOf(resp.Msg.Cluster); err != nil {
 			return err
 		}
 		if err := creds.Set(resp.Msg.Certificate.GetChain(), resp.Msg.Certificate.GetRoots()); err != nil {
@@ -139,18 +129,32 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 			return fmt.Errorf("the manager's answer has a certificate for node %s of cluster %s", info.ID, info.Cluster)
 		}
 		ident.Role, ident.CA = info.Role, token.Digest
-		known := &assignment.Assignment{Trust: assignment.ToTrust(resp.Msg.Trust)}
-		m.assigned.Preset(known)
 		ident.Number = int(resp.Msg.Node.GetNumber())
 		if ident.Number == 0 {
 			return fmt.Errorf("the manager's answer has no node number")
 		}
+		if ident.Cluster.Mesh { // the node's parts start again, with its address there
+			m.stop()
+			ident.EnterMesh()
+			ident.Outer.Hidden = true
+			next, err := a.newMember(ident, creds)
+			if err != nil {
+				return apierr.Precondition("%w", err)
+			}
+			m = next
+			m.serve(a.handler(false))
+			if err := cmp.Or(m.mesh.Join(jctx, remote, resp.Msg), flags.FitMesh()); err != nil {
+				return apierr.Precondition("%w", err)
+			}
+		}
+		known := &assignment.Assignment{Trust: assignment.ToTrust(resp.Msg.Trust)}
+		m.assigned.Preset(known)
 		if err := listen.CheckUDP("VXLAN", netip.AddrPortFrom(ident.DataPath(), uint16(ident.Cluster.DataPathPort)), listen.DataPathPortFlag); err != nil {
 			return err
 		}
 		if alone != nil {
 			with := *known
-			if with.Tasks, err = solo.Bring(jctx, alone.client, controlClients(m.peer.Managers(), managers), ident.NodeID); err != nil {
+			if with.Tasks, err = solo.Bring(jctx, alone.client, joining.Clients(m.peer.Managers(), managers), ident.NodeID); err != nil {
 				return apierr.Precondition("%w", err)
 			}
 			m.assigned.Preset(&with)
@@ -160,11 +164,8 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 				return err
 			}
 		}
-		ident.Managers = []string{remote}
-		for _, n := range managers {
-			if at := controlAddrOf(n); at != remote {
-				ident.Managers = append(ident.Managers, at)
-			}
+		if ident.Managers = managers; !ident.InMesh() {
+			ident.Managers = append([]string{remote}, slices.DeleteFunc(slices.Clone(managers), func(at string) bool { return at == remote })...)
 		}
 		if err := creds.Save(peer.Path(a.cfg.DataDir)); err != nil {
 			return err
@@ -202,6 +203,9 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	if err != nil {
 		a.setMember(alone)
 		if managers != nil {
+			if ident.InMesh() { // the mesh may be what has failed
+				managers = append([]string{remote}, managers...)
+			}
 			if rerr := m.unjoin(context.WithoutCancel(ctx), managers); rerr != nil {
 				err = fmt.Errorf("%w (and the managers still list this node: run 'shoal node rm --force %s' on one of them: %w)", err, m.self.Get().Name, rerr)
 			}
@@ -220,67 +224,15 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 }
 
 // rejoin tells the node where one of its managers is now.
-func rejoin(ctx context.Context, finder *address.Finder, remote string) error {
-	remote, err := managerAddr(remote)
+func rejoin(ctx context.Context, ask func(context.Context, string) error, remote string) error {
+	remote, err := joining.ManagerAddr(remote)
 	if err != nil {
 		return connect.NewError(connect.CodeInvalidArgument, err)
 	}
-	if err := finder.Ask(ctx, remote); err != nil {
+	if err := ask(ctx, remote); err != nil {
 		return apierr.Precondition("%w", err)
 	}
 	return nil
-}
-
-func port(hostport string) string {
-	_, p, _ := net.SplitHostPort(hostport)
-	return p
-}
-
-// managerAddr reads the address of a manager to join, with its port or without. The
-// result has a port.
-func managerAddr(s string) (string, error) {
-	host, port, err := net.SplitHostPort(s)
-	if err != nil {
-		host, port = s, strconv.Itoa(DefaultControlPort)
-	}
-	a, err := spec.ParseAddr(host)
-	if err != nil { // a name
-		return net.JoinHostPort(strings.Trim(host, "[]"), port), nil
-	}
-	switch {
-	case a.IsUnspecified() || a.IsMulticast():
-		return "", fmt.Errorf("%s is not the address of a manager: 'shoal node ls' on a manager shows the addresses", a)
-	case a.Is6() && a.IsLinkLocalUnicast():
-		return "", fmt.Errorf("address %s is link-local, so it has another meaning on each machine: give the address that the manager advertises", a)
-	}
-	return net.JoinHostPort(a.String(), port), nil
-}
-
-// clusterOf is the Cluster of an answer.
-func clusterOf(c *shoalv1.Cluster) (state.Cluster, error) {
-	if c.GetId() == "" {
-		return state.Cluster{}, errors.New("the manager's answer has no cluster ID")
-	}
-	out := state.Cluster{ID: c.Id, SubnetSize: int(c.SubnetSize), DataPathPort: int(c.DataPathPort), Encrypt: c.Encrypt}
-	for _, p := range c.AddressPools {
-		pfx, err := netip.ParsePrefix(p)
-		if err != nil {
-			return out, fmt.Errorf("address pool in the manager's answer: %w", err)
-		}
-		out.Pools = append(out.Pools, pfx)
-	}
-	return out, nil
-}
-
-func controlAddrOf(n *shoalv1.NodeInfo) string {
-	return net.JoinHostPort(n.Addr, strconv.Itoa(int(n.ControlPort)))
-}
-
-func controlClients(client connect.HTTPClient, managers []*shoalv1.NodeInfo) (out []shoalv1connect.ControlClient) {
-	for _, n := range managers {
-		out = append(out, shoalv1connect.NewControlClient(client, "http://"+controlAddrOf(n)))
-	}
-	return out
 }
 
 // unjoinTimeout bounds unjoin.
@@ -288,13 +240,13 @@ const unjoinTimeout = 5 * time.Second
 
 // unjoin tells the managers that a node which they have taken in did not come to
 // work.
-func (m *member) unjoin(ctx context.Context, managers []*shoalv1.NodeInfo) error {
+func (m *member) unjoin(ctx context.Context, managers []string) error {
 	ctx, cancel := context.WithTimeout(ctx, unjoinTimeout)
 	defer cancel()
 	client := m.peer.Managers()
 	defer client.CloseIdleConnections()
 	var errs []error
-	for _, c := range controlClients(client, managers) { // one of them leads
+	for _, c := range joining.Clients(client, managers) { // one of them leads
 		_, err := c.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.self.Get().NodeID}))
 		if err == nil {
 			return nil

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	goruntime "runtime"
 	"sync"
 
@@ -26,6 +25,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/lans"
 	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/manager"
+	"github.com/shoalnet/shoal/agent/internal/meshed"
 	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
@@ -70,7 +70,7 @@ type member struct {
 	doctor  func(ctx context.Context, full bool) *shoalv1.DoctorResponse
 
 	// The control port, and the clients of other nodes.
-	listener *net.TCPListener
+	listener net.Listener
 	creds    *peer.Credentials
 	peer     *peer.Peer   // this node among the others
 	raft     *peer.Conns  // raft's share of the port
@@ -88,6 +88,7 @@ type member struct {
 	reports   *report.Reporter
 	manager   *manager.Host
 	finder    *address.Finder
+	mesh      *meshed.Node
 
 	// start creates these.
 	g          *gossip.Gossip
@@ -117,21 +118,26 @@ type member struct {
 	api        *nodeapi.Server
 }
 
-// newMember opens the control port. Nothing is started.
+// newMember opens the control port. Nothing is started but the mesh, which has the node's address.
 func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, log *slog.Logger) (*member, error) {
-	addr := netip.AddrPortFrom(ident.Listen(), uint16(ident.ControlPort))
+	addr := ident.ControlAt()
 	ln, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(addr))
 	if err != nil {
 		return nil, listen.Explain("control", "tcp", addr, "--control-port", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	m := &member{cfg: cfg, creds: creds, log: log, listener: ln, ctx: ctx, cancel: cancel, files: disk.NewFiles(log)}
+	m := &member{cfg: cfg, creds: creds, log: log, ctx: ctx, cancel: cancel, files: disk.NewFiles(log)}
 	m.self = identity.NewKeeper(ident, cfg.DataDir, m.files.Saved("node identity"))
 	m.cache = cache.New(cache.Config{
 		DataDir: cfg.DataDir, Self: m.self.Get, Latest: m.assigned.Latest, Saved: m.files.Saved("assignment"), Log: log,
 	})
-	m.buildControl(addr)
-	m.http, m.raft = m.peer.Listen(ln) // last, because a handshake asks the directory, and that asks the manager
+	m.buildControl()
+	m.listener = m.mesh.Door(ln)
+	if err := m.mesh.Up(); err != nil {
+		m.stop()
+		return nil, err
+	}
+	m.http, m.raft = m.peer.Listen(m.listener) // last, because a handshake asks the directory, and that asks the manager
 	return m, nil
 }
 
@@ -158,6 +164,7 @@ func (m *member) node() spec.Node {
 		Addr: id.Addr, ListenAddr: id.ListenAddr, DataPathAddr: id.Reached(), ControlPort: id.ControlPort,
 		GossipPort: id.GossipPort, DataPath: m.cfg.VIP.Name(), Level: state.Level, Build: m.cfg.Version,
 		Platform: goruntime.GOOS + "/" + goruntime.GOARCH, // as in an OCI image index
+		Mesh:     m.mesh.Describe(),
 	}
 }
 
@@ -199,6 +206,7 @@ func (m *member) start() error {
 		Node: id.NodeID, Managers: m.client, Latest: m.assigned.Latest, Replaced: m.fwd.Replaced,
 		Answered: m.reports.Answered, Opened: m.reports.Resend, Take: m.assign, Evicted: m.evicted, Log: m.log,
 	}
+	m.run(m.mesh.Run)
 	m.run(stream.Run)
 	m.run(m.writers.Run)
 	m.run(m.cache.Run)
@@ -236,6 +244,7 @@ func (m *member) stop() {
 	m.wg.Wait()
 	m.manager.Wait()
 	m.peer.Close() // what was dialed meanwhile
+	m.mesh.Close()
 	if m.tasks != nil {
 		m.tasks.Wait()
 		m.dns.Close()

@@ -21,6 +21,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/lans"
 	"github.com/shoalnet/shoal/agent/internal/manager"
+	"github.com/shoalnet/shoal/agent/internal/meshed"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
@@ -51,19 +52,20 @@ import (
 // The functions of this file create the parts of a member, and give each what it needs of the others. They start
 // nothing.
 
-// buildControl creates the parts that talk to the managers, or run one. addr is where the control port listens.
-func (m *member) buildControl(addr netip.AddrPort) {
+// buildControl creates the parts that talk to the managers, or run one.
+func (m *member) buildControl() {
 	id := m.self.Get()
 	m.directory = directory.New(directory.Config{
 		Node: id.NodeID, Assignment: m.assigned.Get, Log: m.log,
 		SavedManagers: func() []string { return m.self.Get().Managers },
-		MovedManagers: func() []string { return m.finder.Addrs() },
+		MovedManagers: func() []string { return append(m.finder.Addrs(), m.mesh.MovedManagers()...) },
 		Manager:       func() *control.Manager { return m.manager.Current() },
 		Changed:       func() { m.reports.Wake() },
 	})
 	m.peer = peer.New(peer.Config{
 		Credentials: m.creds, Standing: m.directory.Standing, Log: m.log,
-		Own: netip.AddrPortFrom(id.Addr, uint16(id.ControlPort)), OwnAt: addr, Users: m.cfg.gate,
+		Own: netip.AddrPortFrom(id.Addr, uint16(id.ControlPort)), Users: m.cfg.gate,
+		OwnAt: netip.AddrPortFrom(id.Listen(), uint16(id.ControlPort)),
 	})
 	m.fwd = control.NewForwarder(control.ForwarderConfig{
 		NodeID: id.NodeID, Peer: m.peer, Managers: m.directory.ManagerAddrs, Log: m.log,
@@ -80,6 +82,11 @@ func (m *member) buildControl(addr netip.AddrPort) {
 	})
 	m.finder = address.NewFinder(address.FinderConfig{
 		Self: m.self.Get, Assignment: m.assigned.Get, Peer: m.peer, Silence: m.reports.Silence,
+	})
+	m.mesh = meshed.New(meshed.Config{
+		Launcher: m.cfg.Mesh, Self: m.self, Credentials: m.creds, Assignment: m.assigned.Get, Client: m.peer.Managers,
+		Managers: m.directory.ManagerAddrs, Silence: m.reports.Silence, Changed: m.reports.Wake, Log: m.log,
+		Restart: func() { m.address.Restart() }, Evicted: func(why string) { m.evicted(why) },
 	})
 	m.manager = manager.New(m.ctx, manager.Config{
 		Resealed: func() error { return certs.RemoveUnused(m.cfg.DataDir, m.cfg.VolatileDir) },

@@ -39,6 +39,7 @@ func (m *member) reported() report.Node {
 			canaries.Report,
 			m.directory.Report,
 			m.address.Report,
+			m.mesh.Report,
 			m.paths.Report,
 			m.addresses.Report,
 			m.outside.Report,

@@ -125,25 +125,3 @@ func TestTakenPorts(t *testing.T) {
 		}
 	}
 }
-
-func TestManagerAddr(t *testing.T) {
-	for in, want := range map[string]string{
-		"192.0.2.1": "192.0.2.1:2377", "192.0.2.1:99": "192.0.2.1:99", "fd00::1": "[fd00::1]:2377", "[fd00::1]": "[fd00::1]:2377", "[FD00:0::1]:99": "[fd00::1]:99",
-		"::ffff:192.0.2.1": "192.0.2.1:2377", "node1": "node1:2377", "node1:99": "node1:99",
-	} {
-		if got, err := managerAddr(in); err != nil || got != want {
-			t.Errorf("%s: %s, %v, want %s", in, got, err, want)
-		}
-	}
-	for in, want := range map[string]string{"fe80::1%eth0": "link-local", "[fe80::1%eth0]:2377": "link-local", "[::]": "not the address", "0.0.0.0:2377": "not the address"} {
-		if got, err := managerAddr(in); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %s, %v, want %q", in, got, err, want)
-		}
-	}
-}
-
-func TestClusterOf(t *testing.T) {
-	if _, err := clusterOf(nil); err == nil {
-		t.Error("an answer without a cluster is taken")
-	}
-}

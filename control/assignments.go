@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/ways"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -118,7 +119,8 @@ func (a *assigner) next(st *state.State, now time.Time) (*shoalv1.AssignmentsRes
 		msg.Hosts = a.hosts(st, d)
 	}
 	a.sent, a.large, a.listAt = d.Index, large, time.Time{}
-	a.patient = large && st.RoleOf(a.req.Node) == spec.RoleWorker
+	n, _ := st.NodeByID(a.req.Node)
+	a.patient = large && n.Role == spec.RoleWorker && !ways.IsHome(st, n) // a new node needs its homes at once
 	a.networks = make(map[string]bool, len(d.Networks))
 	for _, n := range d.Networks {
 		a.networks[n.ID] = true

@@ -27,6 +27,7 @@ import (
 	"github.com/shoalnet/shoal/control/internal/reach"
 	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/internal/routecerts"
+	"github.com/shoalnet/shoal/control/internal/ways"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/backends"
@@ -129,6 +130,7 @@ type Manager struct {
 	certificates *routecerts.Keeper
 	leases       *leases.Keeper
 	reach        *reach.Keeper
+	ways         ways.Board
 	outside      *outside.Keeper
 
 	watching atomic.Int64 // streams of Watch

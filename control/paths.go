@@ -36,6 +36,9 @@ func withAddrs(n spec.Node, r *shoalv1.ReportRequest, level int) (spec.Node, err
 	if n.Addr = said.Addr; min(level, int(r.GetLevel())) >= state.LevelPaths {
 		n.ListenAddr, n.DataPathAddr = said.ListenAddr, said.DataPathAddr
 	}
+	if m := api.ToMeshNode(r.GetMesh()); m != nil && level >= spec.LevelMesh && m.Validate() == nil {
+		n.Mesh = m
+	}
 	return n, err
 }
 

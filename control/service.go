@@ -444,7 +444,7 @@ func (s *service) nodeList(st *state.State, req *shoalv1.ListNodesRequest) (*sho
 	for _, n := range ns {
 		info := s.nodeInfo(n)
 		info.Findings = s.m.nodeFindings(st, n)
-		info.Unreached = dark[n.ID]
+		info.Unreached, info.Ways = dark[n.ID], s.m.ways.Of(n)
 		if text := pathText(st, n, info.Unreached, port); text != "" {
 			info.Message = strings.TrimPrefix(info.Message+"; "+text, "; ")
 		}
@@ -586,7 +586,7 @@ func (s *service) AdmitManager(_ context.Context, req *connect.Request[shoalv1.A
 }
 
 func clusterInfo(c state.Cluster) *shoalv1.Cluster {
-	out := &shoalv1.Cluster{Id: c.ID, SubnetSize: int32(c.SubnetSize), DataPathPort: int32(c.DataPathPort), Encrypt: c.Encrypt}
+	out := &shoalv1.Cluster{Id: c.ID, SubnetSize: int32(c.SubnetSize), DataPathPort: int32(c.DataPathPort), Encrypt: c.Encrypt, Mesh: c.Mesh}
 	for _, p := range c.Pools {
 		out.AddressPools = append(out.AddressPools, p.String())
 	}
@@ -637,7 +637,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	if err != nil {
 		return nil, invalid(err)
 	}
-	if now.Addr != known.Addr && answersAt(ctx, s.m.cfg.Peer, known) {
+	if now.Addr != known.Addr && !spec.InMesh(now.Addr) && answersAt(ctx, s.m.cfg.Peer, known) {
 		return nil, runsElsewhere(known)
 	}
 	s.m.seen(r.Node)
@@ -646,6 +646,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	s.m.follows(r.Node, r.Applied)
 	s.m.failing(r.Node, bounded(r.Faults))
 	s.m.finds(r.Node, r.Findings)
+	s.m.ways.Hear(r)
 	s.m.outside.Hear(r.Node, r.GetReachedBackends())
 	s.m.countsCanaries(r.Node, r.CanaryCounts)
 	s.m.managing(r.Node, r.ManagerReady)

@@ -7,14 +7,13 @@ import (
 	"crypto/subtle"
 	"errors"
 	"fmt"
-	"net"
-	"net/netip"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/ways"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/peer"
@@ -165,10 +164,6 @@ func (s *service) JoinNode(ctx context.Context, req *connect.Request[shoalv1.Joi
 	if c := req.Msg.Cluster; c != "" && c != cluster.ID {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("node %s belongs to cluster %s, this is cluster %s: run 'shoal leave --force' on it first", n.Name, c, cluster.ID))
 	}
-	if own := s.m.cfg.Node.Addr; own.Is4() != n.Addr.Is4() {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the nodes of this cluster reach each other over %s, but node %s advertises %s: give its %s address with --advertise-addr",
-			spec.Family(own), n.Name, n.Addr, spec.Family(own)))
-	}
 	pub, err := peer.CheckRequest(req.Msg.Csr)
 	if err != nil {
 		return nil, invalid(err)
@@ -176,13 +171,9 @@ func (s *service) JoinNode(ctx context.Context, req *connect.Request[shoalv1.Joi
 	if n.PublicKey, err = peer.MarshalPublic(pub); err != nil {
 		return nil, invalid(err)
 	}
-	addr := netip.AddrPortFrom(n.Addr, uint16(n.ControlPort)).String()
-	d := net.Dialer{Timeout: dialBackTimeout}
-	c, err := d.DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the managers can't reach node %s at %s, which it advertises: %w: give another --advertise-addr, or open the port to the managers", n.Name, addr, err))
+	if err := placeJoiner(ctx, &n, cluster, s.m.cfg.Node.Addr); err != nil {
+		return nil, err
 	}
-	c.Close()
 	n.Created = time.Now().UnixMilli()
 	n = s.m.withLevel(n, req.Msg.Node.GetLevel(), req.Msg.Node.GetBuild())
 	res, err := s.m.Propose(ctx, state.Command{UpsertNode: &state.UpsertNode{Node: n}})
@@ -197,6 +188,11 @@ func (s *service) JoinNode(ctx context.Context, req *connect.Request[shoalv1.Joi
 	resp := &shoalv1.JoinNodeResponse{Cluster: clusterInfo(cluster), Node: s.nodeInfo(joined), Certificate: cert, Trust: TrustInfo(t), Lock: lockFor(t, joined)}
 	err = s.read(func(st *state.State) error {
 		resp.Managers = s.managers(st)
+		if cluster.Mesh {
+			for _, relay := range ways.Relays(st.Nodes()) {
+				resp.Relays = append(resp.Relays, api.Node(relay))
+			}
+		}
 		return nil
 	})
 	return connect.NewResponse(resp), err
@@ -332,6 +328,9 @@ func (s *service) ShowToken(_ context.Context, req *connect.Request[shoalv1.Show
 	resp := &shoalv1.ShowTokenResponse{Token: Tokens(t, req.Msg.Role).String(), SinceMs: t.Tokens[req.Msg.Role].Since}
 	err = s.read(func(st *state.State) error {
 		resp.Managers = s.managers(st)
+		if c, _ := st.Cluster(); c.Mesh {
+			resp.Entrances = ways.Entrances(st.Nodes())
+		}
 		return nil
 	})
 	return connect.NewResponse(resp), err

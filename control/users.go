@@ -8,7 +8,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/internal/rights"
+	"github.com/shoalnet/shoal/control/internal/ways"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/peer"
@@ -67,9 +67,9 @@ func (s *service) invite(u *spec.User, expiresMs int64) (string, error) {
 // Whereabouts returns the managers' addresses and the digests of the cluster's roots, as this manager knows them.
 func (m *Manager) Whereabouts() (managers, roots []string) {
 	m.fsm.read(func(st *state.State) {
-		for _, n := range st.NodesWhere(func(n *spec.Node) bool { return n.Role == spec.RoleManager }) {
-			managers = append(managers, netip.AddrPortFrom(n.Addr, uint16(n.ControlPort)).String())
-		}
+		managers = ways.Entrances(st.NodesWhere(func(n *spec.Node) bool {
+			return n.Role == spec.RoleManager || n.Mesh != nil && n.Mesh.Relay
+		}))
 		if t := st.Trust(); t != nil {
 			for _, r := range t.Roots {
 				roots = append(roots, r.Digest)

@@ -248,7 +248,7 @@ func Node(w *shoalv1.NodeInfo) (swarm.Node, error) {
 		out.Status.State = swarm.NodeStateUnknown
 	}
 	if n.Role == spec.RoleManager {
-		out.ManagerStatus = &swarm.ManagerStatus{Leader: w.Leader, Reachability: swarm.ReachabilityReachable, Addr: netip.AddrPortFrom(n.Addr, uint16(n.ControlPort)).String()}
+		out.ManagerStatus = &swarm.ManagerStatus{Leader: w.Leader, Reachability: swarm.ReachabilityReachable, Addr: api.OuterAddr(w)}
 		if n.Status != spec.NodeReady {
 			out.ManagerStatus.Reachability = swarm.ReachabilityUnreachable
 		}

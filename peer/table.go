@@ -29,7 +29,8 @@ func declaredRules() map[string]Rule {
 	who := map[calls.Callers]Who{
 		calls.Socket: Local, calls.Managers: Users, calls.Nodes: Nodes, calls.Self: Nodes, calls.Joiners: Stranger | Manager,
 	}
-	rules := map[string]Rule{LeaderPath: {Who: Nodes, Body: 1}, GreetingPath: {Who: Nodes, Body: 16 << 10}}
+	rules := map[string]Rule{LeaderPath: {Who: Nodes, Body: 1}, GreetingPath: {Who: Nodes, Body: 16 << 10},
+		MeshPath: {Who: Nodes, Body: 1}}
 	for path, c := range calls.All() {
 		rules[path] = Rule{Who: who[c.From], Own: c.From == calls.Self, Body: c.Body}
 	}
@@ -41,6 +42,9 @@ const LeaderPath = "/shoal.v1.Control/leader"
 
 // GreetingPath is where nodes tell each other the addresses of managers that have moved.
 const GreetingPath = "/greeting"
+
+// MeshPath is where a manager lists the nodes of the mesh, for one that has lost its way to them.
+const MeshPath = "/mesh"
 
 // HealthPath begins what outer load balancers ask, who have no certificate: only
 // whether this node takes connections of a published port, which they could see

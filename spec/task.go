@@ -327,6 +327,8 @@ type Node struct {
 	VolumePlugins []string `json:"volume_plugins,omitempty" level:"10"`
 	// CutOff is nil unless other nodes can't reach its tasks.
 	CutOff *CutOff `json:"cut_off,omitempty" level:"15"`
+	// Mesh is nil in a cluster without the mesh.
+	Mesh *MeshNode `json:"mesh,omitempty" level:"20"`
 }
 
 // Bounds of what a node says of its labels.
@@ -368,7 +370,7 @@ func (n Node) SameOfItself(o Node) bool {
 	return n.Addr == o.Addr && n.ListenAddr == o.ListenAddr && n.DataPathAddr == o.DataPathAddr && n.ControlPort == o.ControlPort && n.GossipPort == o.GossipPort && n.DataPath == o.DataPath &&
 		n.Platform == o.Platform && n.Containers == o.Containers && n.ContainersWhy == o.ContainersWhy &&
 		n.Level == o.Level && n.Build == o.Build && n.NanoCPUs == o.NanoCPUs && n.Memory == o.Memory &&
-		maps.Equal(n.EngineLabels, o.EngineLabels) && slices.Equal(n.VolumePlugins, o.VolumePlugins) &&
+		maps.Equal(n.EngineLabels, o.EngineLabels) && slices.Equal(n.VolumePlugins, o.VolumePlugins) && n.Mesh.Same(o.Mesh) &&
 		n.Encrypts == o.Encrypts && n.EncryptsWhy == o.EncryptsWhy && SameEncryptionKeys(n.EncryptionKeys, o.EncryptionKeys)
 }
 

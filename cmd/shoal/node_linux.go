@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/labcmd"
 	_ "github.com/shoalnet/shoal/cmd/shoal/internal/linux/taskhelper" // runs shims before main
 	"github.com/shoalnet/shoal/cni"
+	mesh "github.com/shoalnet/shoal/internal/mesh/process"
 	names "github.com/shoalnet/shoal/internal/names/process"
 	proxy "github.com/shoalnet/shoal/internal/proxy/process"
 	"github.com/shoalnet/shoal/runtime/attached"
@@ -33,6 +34,9 @@ func runHelper() {
 		os.Exit(code)
 	}
 	if handled, code := names.Dispatch(os.Args); handled {
+		os.Exit(code)
+	}
+	if handled, code := mesh.Dispatch(os.Args); handled {
 		os.Exit(code)
 	}
 	socket := cmp.Or(os.Getenv("SHOAL_SOCKET"), cli.DefaultSocket)

@@ -82,6 +82,7 @@ type Command struct {
 
 	UpdateCluster *UpdateCluster `json:"update_cluster,omitempty" level:"10"`
 	OpenCluster   *OpenCluster   `json:"open_cluster,omitempty" level:"10"`
+	EnableMesh    *EnableMesh    `json:"enable_mesh,omitempty" level:"20"`
 
 	ChangeAddress *ChangeAddress `json:"change_address,omitempty" level:"11"`
 
@@ -101,6 +102,8 @@ type Cluster struct {
 	Created      int64          `json:"created"`        // Unix milliseconds
 	// Encrypt: all overlay networks are encrypted.
 	Encrypt bool `json:"encrypt,omitempty" level:"6"`
+	// Mesh: nodes reach each other through WireGuard. See EnableMesh.
+	Mesh bool `json:"mesh,omitempty" level:"20"`
 }
 
 // InitCluster makes the cluster and its default network. It is refused when

@@ -42,6 +42,9 @@ func (s *State) upsertNode(c *UpsertNode) Result {
 		if len(in.PublicKey) > 0 && !bytes.Equal(in.PublicKey, n.PublicKey) {
 			return Result{Err: failf(ErrExists, "node %s is already in the cluster with another key: remove it with 'shoal node rm --force', then join it again", n.ID)}
 		}
+		if err := s.mesh().admit(&in, n.Mesh, n.Number); err != nil {
+			return Result{Err: err}
+		}
 		was := n.Node
 		next := was
 		next.Name, next.Addr, next.ControlPort, next.GossipPort = in.Name, in.Addr, in.ControlPort, in.GossipPort
@@ -50,7 +53,7 @@ func (s *State) upsertNode(c *UpsertNode) Result {
 		next.Level, next.Build = in.Level, in.Build
 		next.NanoCPUs, next.Memory, next.EngineLabels = in.NanoCPUs, in.Memory, in.EngineLabels
 		next.Encrypts, next.EncryptsWhy, next.EncryptionKeys = in.Encrypts, in.EncryptsWhy, in.EncryptionKeys
-		next.VolumePlugins = in.VolumePlugins
+		next.VolumePlugins, next.Mesh = in.VolumePlugins, in.Mesh
 		if s.rules >= LevelPaths {
 			next.ListenAddr, next.DataPathAddr = in.ListenAddr, in.DataPathAddr
 		}
@@ -78,6 +81,9 @@ func (s *State) upsertNode(c *UpsertNode) Result {
 	number, ok := s.nextNumber()
 	if !ok {
 		return Result{Err: failf(ErrExhausted, "the cluster has %d nodes, which is the maximum: remove one", len(s.nodes))}
+	}
+	if err := s.mesh().admit(&in, nil, number); err != nil {
+		return Result{Err: err}
 	}
 	in.Number, in.Status, in.Message, in.Version, in.CutOff = number, spec.NodeReady, "", s.index, nil
 	s.lastNumber = number

@@ -63,7 +63,7 @@ func (s *State) updateCluster(c *UpdateCluster) Result {
 // OpenCluster turns the state that a node has kept for its own containers into a cluster that others can join. It
 // sets what init would have set. Existing networks keep their subnets.
 type OpenCluster struct {
-	Cluster Cluster   `json:"cluster,omitzero" level:"10"` // only its pools, subnet size and data path port count
+	Cluster Cluster   `json:"cluster,omitzero" level:"10"` // only its pools, subnet size, data path port and mesh count
 	Node    spec.Node `json:"node,omitzero" level:"10"`    // the only one; its addresses and ports count
 }
 
@@ -74,6 +74,7 @@ func (s *State) openCluster(c *OpenCluster) Result {
 	}
 	next := *s.cluster
 	next.Pools, next.SubnetSize = slices.Clone(c.Cluster.Pools), c.Cluster.SubnetSize
+	next.Mesh = c.Cluster.Mesh
 	next.DataPathPort = cmp.Or(c.Cluster.DataPathPort, defaultPort)
 	if err := ipam.ValidatePools(next.Pools, next.SubnetSize); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}

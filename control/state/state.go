@@ -616,6 +616,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.recordAudit(c.RecordAudit)
 	case c.OpenCluster != nil:
 		return s.openCluster(c.OpenCluster)
+	case c.EnableMesh != nil:
+		return s.enableMesh()
 	case c.RaiseLevel != nil:
 		return s.raiseLevel(c.RaiseLevel)
 	default:

@@ -71,6 +71,7 @@ var table = map[string]Call{
 	"Control/UpdateProxy":      {Managers, normal, admin, "route config", Audited},
 	"Control/UpdateNode":       {Managers, normal, admin, "node update", Audited},
 	"Control/RemoveNode":       {Managers, normal, admin, "node remove", Audited},
+	"Control/EnableMesh":       {Managers, normal, admin, "cluster update", Audited},
 	"Control/UpdateCluster":    {Managers, normal, admin, "cluster update", Audited},
 	"Control/ShowToken":        {Managers, normal, admin, "token show", Audited | ClientRetries | NodeRetries},
 	"Control/RotateToken":      {Managers, normal, admin, "token rotate", Audited},

@@ -152,6 +152,7 @@ var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq,
 	Balance, Refuse, Hairpin, TakeOver, Choose, Chosen, IPVSErrors, FromIPVS, Show, Shown, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, SourcePorts, SourcePortsOut,
 	ProxySource, ProxySlots, Copy,
 	ToBackend, NoBackend, BackendInside,
+	MeshIn, MeshOut, MeshThrough, ToKernel, FromKernel,
 	Witness, Floating, Answers, Prompts, AliasIn, AliasLeak, EgressGuard, EgressSource}
 
 // nftables tables. Those of the host begin with the instance's name.
@@ -285,6 +286,12 @@ var Values = []Value{
 	{"EtherType", Host, fmt.Sprintf("%#x", EtherElection), "messages of the election of a floating address's holder"},
 	{"VNI", Host, fmt.Sprintf("%#x", spec.EncryptedVNI), "and a network's VNI: packets of encrypted networks"},
 	{"address", Host, spec.EncryptedPrefix, "nodes inside of WireGuard"},
+	{"device", Host, DevMesh, "the mesh: a WireGuard or TUN device"},
+	{"address", Host, spec.MeshPrefix, "nodes in the mesh"},
+	{"address", Host, MeshLoop, "stand for nodes whose packets the kernel's WireGuard gives to the mesh's process"},
+	{"routing table", Host, uint32(TableMeshFormer), "leads packets from this node's address in the mesh to nodes that aren't in it yet"},
+	{"rule priority", Host, RuleMeshFormer, "leads them to that table"},
+	{"route protocol", Host, ProtoMesh, "the routes of the mesh"},
 	{"address", Network, ProxyAddr, "source of the proxy's connections to replicas"},
 	{"address", Network, ProxyAddr6, "the same on a network without IPv4"},
 	{"user", Host, ProxyUser, "the proxy, and its sockets"},

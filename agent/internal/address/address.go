@@ -127,7 +127,7 @@ func (m Machine) plan(id identity.Identity) (homes []identity.Home, moves []move
 
 // bound returns the addresses that a node listens on, and that can change.
 func bound(id identity.Identity) []netip.Addr {
-	if id.Solo {
+	if id.Solo || id.InMesh() {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Compact([]netip.Addr{id.Listen(), id.DataPath()}), func(a netip.Addr) bool {

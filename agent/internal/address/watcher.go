@@ -48,6 +48,9 @@ func (w *Watcher) end(err error) {
 	}
 }
 
+// Restart has the agent start the node's parts again, with the address that its identity has now.
+func (w *Watcher) Restart() { w.end(nil) }
+
 // Displaced ends this node, which the leader has found on another machine.
 func (w *Watcher) Displaced(at string) {
 	w.end(fmt.Errorf("%w, at %s: to run it here, switch that machine off and restart this agent; "+

@@ -15,6 +15,7 @@ import (
 type Assignment struct {
 	dataplane.Assignment
 	Trust *Trust `json:"trust,omitempty"` // nil: unchanged. Known from init or join on, while Index is still 0
+	Mesh  bool   `json:"-"`               // the cluster has the mesh; the node's identity keeps that
 }
 
 // Plane returns the part that the data plane uses.

@@ -33,6 +33,8 @@ type Identity struct {
 	// Homes tell where the addresses were that the node listens on. Moved is set if one has ever changed.
 	Homes []Home `json:"homes,omitempty"`
 	Moved bool   `json:"moved,omitempty"`
+	// Outer is for a cluster with the mesh.
+	Outer Outer `json:"outer,omitzero"`
 	// Solo: the node is in no cluster, and Cluster is a hidden one for its own containers.
 	Solo bool `json:"solo,omitempty"`
 	// Managers are the control addresses last heard of, for a start while

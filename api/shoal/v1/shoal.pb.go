@@ -5515,6 +5515,8 @@ type NodeInfo struct {
 	Findings         []*Finding             `protobuf:"bytes,80,rep,name=findings,proto3" json:"findings,omitempty"`                                // about its tasks and published ports, the first few
 	VolumePlugins    []string               `protobuf:"bytes,81,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"` // names of those that answer on it
 	CutOff           *CutOff                `protobuf:"bytes,82,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`                      // absent unless other nodes can't reach its tasks
+	Mesh             *MeshNode              `protobuf:"bytes,140,opt,name=mesh,proto3" json:"mesh,omitempty"`                                       // absent in a cluster without the mesh
+	Ways             []*Way                 `protobuf:"bytes,141,rep,name=ways,proto3" json:"ways,omitempty"`                                       // to the nodes that it exchanges packets with, the worst first; in lists only
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -5801,6 +5803,20 @@ func (x *NodeInfo) GetCutOff() *CutOff {
 	return nil
 }
 
+func (x *NodeInfo) GetMesh() *MeshNode {
+	if x != nil {
+		return x.Mesh
+	}
+	return nil
+}
+
+func (x *NodeInfo) GetWays() []*Way {
+	if x != nil {
+		return x.Ways
+	}
+	return nil
+}
+
 // Cluster is what is fixed at init.
 type Cluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5809,6 +5825,7 @@ type Cluster struct {
 	SubnetSize    int32                  `protobuf:"varint,3,opt,name=subnet_size,json=subnetSize,proto3" json:"subnet_size,omitempty"`         // prefix length of subnets cut from the pools
 	DataPathPort  int32                  `protobuf:"varint,4,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"` // UDP port of VXLAN, the same on every node
 	Encrypt       bool                   `protobuf:"varint,10,opt,name=encrypt,proto3" json:"encrypt,omitempty"`                                // all overlay networks are encrypted
+	Mesh          bool                   `protobuf:"varint,140,opt,name=mesh,proto3" json:"mesh,omitempty"`                                     // nodes reach each other through WireGuard
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5874,6 +5891,13 @@ func (x *Cluster) GetDataPathPort() int32 {
 func (x *Cluster) GetEncrypt() bool {
 	if x != nil {
 		return x.Encrypt
+	}
+	return false
+}
+
+func (x *Cluster) GetMesh() bool {
+	if x != nil {
+		return x.Mesh
 	}
 	return false
 }
@@ -12181,7 +12205,8 @@ type JoinNodeResponse struct {
 	Managers      []*NodeInfo            `protobuf:"bytes,3,rep,name=managers,proto3" json:"managers,omitempty"`
 	Certificate   *Certificate           `protobuf:"bytes,4,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	Trust         *Trust                 `protobuf:"bytes,5,opt,name=trust,proto3" json:"trust,omitempty"`
-	Lock          *Lock                  `protobuf:"bytes,6,opt,name=lock,proto3" json:"lock,omitempty"` // of a manager
+	Lock          *Lock                  `protobuf:"bytes,6,opt,name=lock,proto3" json:"lock,omitempty"`       // of a manager
+	Relays        []*NodeInfo            `protobuf:"bytes,140,rep,name=relays,proto3" json:"relays,omitempty"` // of the mesh; the first few
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12254,6 +12279,13 @@ func (x *JoinNodeResponse) GetTrust() *Trust {
 func (x *JoinNodeResponse) GetLock() *Lock {
 	if x != nil {
 		return x.Lock
+	}
+	return nil
+}
+
+func (x *JoinNodeResponse) GetRelays() []*NodeInfo {
+	if x != nil {
+		return x.Relays
 	}
 	return nil
 }
@@ -12696,7 +12728,8 @@ type ShowTokenResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	SinceMs       int64                  `protobuf:"varint,2,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
-	Managers      []*NodeInfo            `protobuf:"bytes,3,rep,name=managers,proto3" json:"managers,omitempty"` // that may be joined, this one first
+	Managers      []*NodeInfo            `protobuf:"bytes,3,rep,name=managers,proto3" json:"managers,omitempty"`     // that may be joined, this one first
+	Entrances     []string               `protobuf:"bytes,140,rep,name=entrances,proto3" json:"entrances,omitempty"` // with the mesh: ADDRESS:PORT at which a new node reaches a manager
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12748,6 +12781,13 @@ func (x *ShowTokenResponse) GetSinceMs() int64 {
 func (x *ShowTokenResponse) GetManagers() []*NodeInfo {
 	if x != nil {
 		return x.Managers
+	}
+	return nil
+}
+
+func (x *ShowTokenResponse) GetEntrances() []string {
+	if x != nil {
+		return x.Entrances
 	}
 	return nil
 }
@@ -14517,6 +14557,9 @@ type ReportRequest struct {
 	Locked          bool                     `protobuf:"varint,74,opt,name=locked,proto3" json:"locked,omitempty"`                                          // its manager's store is encrypted
 	ReachedBackends []string                 `protobuf:"bytes,120,rep,name=reached_backends,json=reachedBackends,proto3" json:"reached_backends,omitempty"` // ADDRESS:PORT of the outside servers that accept this node's checks
 	Broken          []*ReportRequest_Fault   `protobuf:"bytes,73,rep,name=broken,proto3" json:"broken,omitempty"`                                           // networks that the node can't carry; without an object: all
+	Mesh            *MeshNode                `protobuf:"bytes,140,opt,name=mesh,proto3" json:"mesh,omitempty"`
+	Ways            []*Way                   `protobuf:"bytes,141,rep,name=ways,proto3" json:"ways,omitempty"`
+	MeshWaits       string                   `protobuf:"bytes,142,opt,name=mesh_waits,json=meshWaits,proto3" json:"mesh_waits,omitempty"` // why the node can't move into the mesh
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -14829,6 +14872,27 @@ func (x *ReportRequest) GetBroken() []*ReportRequest_Fault {
 		return x.Broken
 	}
 	return nil
+}
+
+func (x *ReportRequest) GetMesh() *MeshNode {
+	if x != nil {
+		return x.Mesh
+	}
+	return nil
+}
+
+func (x *ReportRequest) GetWays() []*Way {
+	if x != nil {
+		return x.Ways
+	}
+	return nil
+}
+
+func (x *ReportRequest) GetMeshWaits() string {
+	if x != nil {
+		return x.MeshWaits
+	}
+	return ""
 }
 
 type HeldImage struct {
@@ -22096,6 +22160,7 @@ type InfoResponse struct {
 	VolumePlugins     []string    `protobuf:"bytes,54,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"`      // see NodeInfo
 	Machine           *Machine    `protobuf:"bytes,55,opt,name=machine,proto3" json:"machine,omitempty"`                                       // absent from older agents
 	Managers          []*NodeInfo `protobuf:"bytes,56,rep,name=managers,proto3" json:"managers,omitempty"`                                     // as this node knows them: ID, name, address and control port
+	Mesh              string      `protobuf:"bytes,140,opt,name=mesh,proto3" json:"mesh,omitempty"`                                            // how this node takes part in the mesh; empty: the cluster has none
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -22326,6 +22391,13 @@ func (x *InfoResponse) GetManagers() []*NodeInfo {
 	return nil
 }
 
+func (x *InfoResponse) GetMesh() string {
+	if x != nil {
+		return x.Mesh
+	}
+	return ""
+}
+
 // Machine is what an agent runs on.
 type Machine struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -22418,6 +22490,7 @@ type InitRequest struct {
 	// Init takes these into the new cluster.
 	Solo          bool  `protobuf:"varint,31,opt,name=solo,proto3" json:"solo,omitempty"`
 	ControlPort   int32 `protobuf:"varint,32,opt,name=control_port,json=controlPort,proto3" json:"control_port,omitempty"` // 0: the agent's
+	Mesh          bool  `protobuf:"varint,140,opt,name=mesh,proto3" json:"mesh,omitempty"`                                 // nodes reach each other through WireGuard, also behind NATs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -22527,6 +22600,13 @@ func (x *InitRequest) GetControlPort() int32 {
 		return x.ControlPort
 	}
 	return 0
+}
+
+func (x *InitRequest) GetMesh() bool {
+	if x != nil {
+		return x.Mesh
+	}
+	return false
 }
 
 type InitResponse struct {
@@ -22950,6 +23030,248 @@ func (x *DoctorResponse) GetObjects() []*DoctorResponse_Object {
 	return nil
 }
 
+// MeshNode tells other nodes how to reach one through the mesh.
+type MeshNode struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`             // public, of WireGuard
+	Endpoints     []string               `protobuf:"bytes,2,rep,name=endpoints,proto3" json:"endpoints,omitempty"` // ADDRESS:PORT, the advertised one first
+	Relay         bool                   `protobuf:"varint,3,opt,name=relay,proto3" json:"relay,omitempty"`        // other nodes can probably reach it there
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeshNode) Reset() {
+	*x = MeshNode{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeshNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeshNode) ProtoMessage() {}
+
+func (x *MeshNode) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeshNode.ProtoReflect.Descriptor instead.
+func (*MeshNode) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{334}
+}
+
+func (x *MeshNode) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *MeshNode) GetEndpoints() []string {
+	if x != nil {
+		return x.Endpoints
+	}
+	return nil
+}
+
+func (x *MeshNode) GetRelay() bool {
+	if x != nil {
+		return x.Relay
+	}
+	return false
+}
+
+// Way is how one node of the mesh reaches another.
+type Way struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`                 // name of the other node
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                 // lan, direct, tcp, relay, relay-tcp or none
+	Via           string                 `protobuf:"bytes,3,opt,name=via,proto3" json:"via,omitempty"`                   // name of the relay
+	Addr          string                 `protobuf:"bytes,4,opt,name=addr,proto3" json:"addr,omitempty"`                 // ADDRESS:PORT of a direct way
+	RttUs         int64                  `protobuf:"varint,5,opt,name=rtt_us,json=rttUs,proto3" json:"rtt_us,omitempty"` // round trip
+	Mtu           int32                  `protobuf:"varint,6,opt,name=mtu,proto3" json:"mtu,omitempty"`                  // of a direct way, as far as the mesh has use for it; 0: not known
+	Why           string                 `protobuf:"bytes,7,opt,name=why,proto3" json:"why,omitempty"`                   // it isn't direct
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Way) Reset() {
+	*x = Way{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Way) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Way) ProtoMessage() {}
+
+func (x *Way) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Way.ProtoReflect.Descriptor instead.
+func (*Way) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{335}
+}
+
+func (x *Way) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Way) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Way) GetVia() string {
+	if x != nil {
+		return x.Via
+	}
+	return ""
+}
+
+func (x *Way) GetAddr() string {
+	if x != nil {
+		return x.Addr
+	}
+	return ""
+}
+
+func (x *Way) GetRttUs() int64 {
+	if x != nil {
+		return x.RttUs
+	}
+	return 0
+}
+
+func (x *Way) GetMtu() int32 {
+	if x != nil {
+		return x.Mtu
+	}
+	return 0
+}
+
+func (x *Way) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+type EnableMeshRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Look          bool                   `protobuf:"varint,1,opt,name=look,proto3" json:"look,omitempty"` // only tell how far the cluster is
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EnableMeshRequest) Reset() {
+	*x = EnableMeshRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EnableMeshRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EnableMeshRequest) ProtoMessage() {}
+
+func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EnableMeshRequest.ProtoReflect.Descriptor instead.
+func (*EnableMeshRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{336}
+}
+
+func (x *EnableMeshRequest) GetLook() bool {
+	if x != nil {
+		return x.Look
+	}
+	return false
+}
+
+type EnableMeshResponse struct {
+	state         protoimpl.MessageState        `protogen:"open.v1"`
+	Outside       []*EnableMeshResponse_Outside `protobuf:"bytes,1,rep,name=outside,proto3" json:"outside,omitempty"` // the nodes that aren't in the mesh yet
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EnableMeshResponse) Reset() {
+	*x = EnableMeshResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EnableMeshResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EnableMeshResponse) ProtoMessage() {}
+
+func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EnableMeshResponse.ProtoReflect.Descriptor instead.
+func (*EnableMeshResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337}
+}
+
+func (x *EnableMeshResponse) GetOutside() []*EnableMeshResponse_Outside {
+	if x != nil {
+		return x.Outside
+	}
+	return nil
+}
+
 // Device has a link, and can be the parent of a network.
 type LANReport_Device struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -22961,7 +23283,7 @@ type LANReport_Device struct {
 
 func (x *LANReport_Device) Reset() {
 	*x = LANReport_Device{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22973,7 +23295,7 @@ func (x *LANReport_Device) String() string {
 func (*LANReport_Device) ProtoMessage() {}
 
 func (x *LANReport_Device) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23014,7 +23336,7 @@ type LANReport_Taken struct {
 
 func (x *LANReport_Taken) Reset() {
 	*x = LANReport_Taken{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23026,7 +23348,7 @@ func (x *LANReport_Taken) String() string {
 func (*LANReport_Taken) ProtoMessage() {}
 
 func (x *LANReport_Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23072,7 +23394,7 @@ type Outside_Server struct {
 
 func (x *Outside_Server) Reset() {
 	*x = Outside_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23084,7 +23406,7 @@ func (x *Outside_Server) String() string {
 func (*Outside_Server) ProtoMessage() {}
 
 func (x *Outside_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23160,7 +23482,7 @@ type Outside_StandIn struct {
 
 func (x *Outside_StandIn) Reset() {
 	*x = Outside_StandIn{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23172,7 +23494,7 @@ func (x *Outside_StandIn) String() string {
 func (*Outside_StandIn) ProtoMessage() {}
 
 func (x *Outside_StandIn) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23212,7 +23534,7 @@ type Outside_FailedLookup struct {
 
 func (x *Outside_FailedLookup) Reset() {
 	*x = Outside_FailedLookup{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23224,7 +23546,7 @@ func (x *Outside_FailedLookup) String() string {
 func (*Outside_FailedLookup) ProtoMessage() {}
 
 func (x *Outside_FailedLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23266,7 +23588,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23278,7 +23600,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23333,7 +23655,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23345,7 +23667,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23392,7 +23714,7 @@ type NameScope_Private struct {
 
 func (x *NameScope_Private) Reset() {
 	*x = NameScope_Private{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23404,7 +23726,7 @@ func (x *NameScope_Private) String() string {
 func (*NameScope_Private) ProtoMessage() {}
 
 func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23444,7 +23766,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23456,7 +23778,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23498,7 +23820,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23510,7 +23832,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23566,7 +23888,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23578,7 +23900,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23632,7 +23954,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23644,7 +23966,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23685,7 +24007,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23697,7 +24019,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23751,7 +24073,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23763,7 +24085,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23848,7 +24170,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23860,7 +24182,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23920,7 +24242,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23932,7 +24254,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23997,7 +24319,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24009,7 +24331,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24071,7 +24393,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24083,7 +24405,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24126,7 +24448,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24138,7 +24460,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24197,7 +24519,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24209,7 +24531,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24289,7 +24611,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24301,7 +24623,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24366,7 +24688,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24378,7 +24700,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24448,7 +24770,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24460,7 +24782,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24534,7 +24856,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24546,7 +24868,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24723,7 +25045,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24735,7 +25057,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24792,7 +25114,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24804,7 +25126,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24866,7 +25188,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24878,7 +25200,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24928,7 +25250,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24940,7 +25262,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25014,7 +25336,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25026,7 +25348,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25157,7 +25479,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25169,7 +25491,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25214,7 +25536,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25226,7 +25548,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25301,7 +25623,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25313,7 +25635,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25357,7 +25679,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[412]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25369,7 +25691,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[412]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25442,7 +25764,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25454,7 +25776,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25517,6 +25839,58 @@ func (x *DoctorResponse_Object) GetTries() int32 {
 		return x.Tries
 	}
 	return 0
+}
+
+type EnableMeshResponse_Outside struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // name
+	Why           string                 `protobuf:"bytes,2,opt,name=why,proto3" json:"why,omitempty"`   // empty: it waits for its turn
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EnableMeshResponse_Outside) Reset() {
+	*x = EnableMeshResponse_Outside{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EnableMeshResponse_Outside) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EnableMeshResponse_Outside) ProtoMessage() {}
+
+func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EnableMeshResponse_Outside.ProtoReflect.Descriptor instead.
+func (*EnableMeshResponse_Outside) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337, 0}
+}
+
+func (x *EnableMeshResponse_Outside) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *EnableMeshResponse_Outside) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
 }
 
 var File_shoal_v1_shoal_proto protoreflect.FileDescriptor
@@ -26136,7 +26510,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12%\n" +
 	"\x05cause\x18\x02 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12\x1a\n" +
 	"\bnetworks\x18\x03 \x03(\tR\bnetworks\x12\x1a\n" +
-	"\bdoubtful\x18\x04 \x01(\bR\bdoubtful\"\xae\n" +
+	"\bdoubtful\x18\x04 \x01(\bR\bdoubtful\"\xfb\n" +
 	"\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -26181,13 +26555,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\tunreached\x18+ \x03(\tR\tunreached\x12-\n" +
 	"\bfindings\x18P \x03(\v2\x11.shoal.v1.FindingR\bfindings\x12%\n" +
 	"\x0evolume_plugins\x18Q \x03(\tR\rvolumePlugins\x12)\n" +
-	"\acut_off\x18R \x01(\v2\x10.shoal.v1.CutOffR\x06cutOff\x1a9\n" +
+	"\acut_off\x18R \x01(\v2\x10.shoal.v1.CutOffR\x06cutOff\x12'\n" +
+	"\x04mesh\x18\x8c\x01 \x01(\v2\x12.shoal.v1.MeshNodeR\x04mesh\x12\"\n" +
+	"\x04ways\x18\x8d\x01 \x03(\v2\r.shoal.v1.WayR\x04ways\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a?\n" +
 	"\x11EngineLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9f\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x01\n" +
 	"\aCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\raddress_pools\x18\x02 \x03(\tR\faddressPools\x12\x1f\n" +
@@ -26195,7 +26571,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"subnetSize\x12$\n" +
 	"\x0edata_path_port\x18\x04 \x01(\x05R\fdataPathPort\x12\x18\n" +
 	"\aencrypt\x18\n" +
-	" \x01(\bR\aencrypt\"\xf1\x01\n" +
+	" \x01(\bR\aencrypt\x12\x13\n" +
+	"\x04mesh\x18\x8c\x01 \x01(\bR\x04mesh\"\xf1\x01\n" +
 	"\x0fClusterSettings\x12&\n" +
 	"\ftask_history\x18\x01 \x01(\x03H\x00R\vtaskHistory\x88\x01\x01\x12)\n" +
 	"\x10snapshot_entries\x18\x02 \x01(\x04R\x0fsnapshotEntries\x12)\n" +
@@ -26685,14 +27062,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x18\n" +
 	"\acluster\x18\x03 \x01(\tR\acluster\x12\x10\n" +
-	"\x03csr\x18\x04 \x01(\fR\x03csr\"\x9b\x02\n" +
+	"\x03csr\x18\x04 \x01(\fR\x03csr\"\xc8\x02\n" +
 	"\x10JoinNodeResponse\x12+\n" +
 	"\acluster\x18\x01 \x01(\v2\x11.shoal.v1.ClusterR\acluster\x12&\n" +
 	"\x04node\x18\x02 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\x12.\n" +
 	"\bmanagers\x18\x03 \x03(\v2\x12.shoal.v1.NodeInfoR\bmanagers\x127\n" +
 	"\vcertificate\x18\x04 \x01(\v2\x15.shoal.v1.CertificateR\vcertificate\x12%\n" +
 	"\x05trust\x18\x05 \x01(\v2\x0f.shoal.v1.TrustR\x05trust\x12\"\n" +
-	"\x04lock\x18\x06 \x01(\v2\x0e.shoal.v1.LockR\x04lock\"w\n" +
+	"\x04lock\x18\x06 \x01(\v2\x0e.shoal.v1.LockR\x04lock\x12+\n" +
+	"\x06relays\x18\x8c\x01 \x03(\v2\x12.shoal.v1.NodeInfoR\x06relays\"w\n" +
 	"\fAdoptRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12-\n" +
 	"\bnetworks\x18\x02 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\x12$\n" +
@@ -26716,11 +27094,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\"\x13\n" +
 	"\x11LeaveNodeResponse\"&\n" +
 	"\x10ShowTokenRequest\x12\x12\n" +
-	"\x04role\x18\x01 \x01(\tR\x04role\"t\n" +
+	"\x04role\x18\x01 \x01(\tR\x04role\"\x93\x01\n" +
 	"\x11ShowTokenResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x19\n" +
 	"\bsince_ms\x18\x02 \x01(\x03R\asinceMs\x12.\n" +
-	"\bmanagers\x18\x03 \x03(\v2\x12.shoal.v1.NodeInfoR\bmanagers\"(\n" +
+	"\bmanagers\x18\x03 \x03(\v2\x12.shoal.v1.NodeInfoR\bmanagers\x12\x1d\n" +
+	"\tentrances\x18\x8c\x01 \x03(\tR\tentrances\"(\n" +
 	"\x12RotateTokenRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\"+\n" +
 	"\x13RotateTokenResponse\x12\x14\n" +
@@ -26851,7 +27230,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xa0\x0f\n" +
+	"\aprimary\x18\x03 \x01(\bR\aprimary\"\x8d\x10\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
 	"\x05tasks\x18\x02 \x03(\v2\".shoal.v1.ReportRequest.TasksEntryR\x05tasks\x12\x1d\n" +
@@ -26902,7 +27281,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0edata_path_addr\x18H \x01(\tR\fdataPathAddr\x12\x16\n" +
 	"\x06locked\x18J \x01(\bR\x06locked\x12)\n" +
 	"\x10reached_backends\x18x \x03(\tR\x0freachedBackends\x125\n" +
-	"\x06broken\x18I \x03(\v2\x1d.shoal.v1.ReportRequest.FaultR\x06broken\x1aN\n" +
+	"\x06broken\x18I \x03(\v2\x1d.shoal.v1.ReportRequest.FaultR\x06broken\x12'\n" +
+	"\x04mesh\x18\x8c\x01 \x01(\v2\x12.shoal.v1.MeshNodeR\x04mesh\x12\"\n" +
+	"\x04ways\x18\x8d\x01 \x03(\v2\r.shoal.v1.WayR\x04ways\x12\x1e\n" +
+	"\n" +
+	"mesh_waits\x18\x8e\x01 \x01(\tR\tmeshWaits\x1aN\n" +
 	"\n" +
 	"TasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
@@ -27592,7 +27975,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\rUnlockRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\"\x10\n" +
 	"\x0eUnlockResponse\"\r\n" +
-	"\vInfoRequest\"\x9b\a\n" +
+	"\vInfoRequest\"\xb0\a\n" +
 	"\fInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12&\n" +
@@ -27626,13 +28009,14 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04solo\x185 \x01(\bR\x04solo\x12%\n" +
 	"\x0evolume_plugins\x186 \x03(\tR\rvolumePlugins\x12+\n" +
 	"\amachine\x187 \x01(\v2\x11.shoal.v1.MachineR\amachine\x12.\n" +
-	"\bmanagers\x188 \x03(\v2\x12.shoal.v1.NodeInfoR\bmanagers\"y\n" +
+	"\bmanagers\x188 \x03(\v2\x12.shoal.v1.NodeInfoR\bmanagers\x12\x13\n" +
+	"\x04mesh\x18\x8c\x01 \x01(\tR\x04mesh\"y\n" +
 	"\aMachine\x12\x16\n" +
 	"\x06system\x18\x01 \x01(\tR\x06system\x12\x16\n" +
 	"\x06kernel\x18\x02 \x01(\tR\x06kernel\x12\x12\n" +
 	"\x04arch\x18\x03 \x01(\tR\x04arch\x12\x12\n" +
 	"\x04cpus\x18\x04 \x01(\x05R\x04cpus\x12\x16\n" +
-	"\x06memory\x18\x05 \x01(\x03R\x06memory\"\x80\x03\n" +
+	"\x06memory\x18\x05 \x01(\x03R\x06memory\"\x95\x03\n" +
 	"\vInitRequest\x12%\n" +
 	"\x0eadvertise_addr\x18\x01 \x01(\tR\radvertiseAddr\x12#\n" +
 	"\raddress_pools\x18\x02 \x03(\tR\faddressPools\x12\x1f\n" +
@@ -27646,7 +28030,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0edata_path_addr\x18\x15 \x01(\tR\fdataPathAddr\x12\x18\n" +
 	"\aencrypt\x18\x1e \x01(\bR\aencrypt\x12\x12\n" +
 	"\x04solo\x18\x1f \x01(\bR\x04solo\x12!\n" +
-	"\fcontrol_port\x18  \x01(\x05R\vcontrolPort\"\xf5\x01\n" +
+	"\fcontrol_port\x18  \x01(\x05R\vcontrolPort\x12\x13\n" +
+	"\x04mesh\x18\x8c\x01 \x01(\bR\x04mesh\"\xf5\x01\n" +
 	"\fInitResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12&\n" +
 	"\x04node\x18\x02 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\x12!\n" +
@@ -27693,7 +28078,26 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02op\x18\x04 \x01(\tR\x02op\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x14\n" +
-	"\x05tries\x18\a \x01(\x05R\x05tries2\x931\n" +
+	"\x05tries\x18\a \x01(\x05R\x05tries\"P\n" +
+	"\bMeshNode\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1c\n" +
+	"\tendpoints\x18\x02 \x03(\tR\tendpoints\x12\x14\n" +
+	"\x05relay\x18\x03 \x01(\bR\x05relay\"\x8e\x01\n" +
+	"\x03Way\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x10\n" +
+	"\x03via\x18\x03 \x01(\tR\x03via\x12\x12\n" +
+	"\x04addr\x18\x04 \x01(\tR\x04addr\x12\x15\n" +
+	"\x06rtt_us\x18\x05 \x01(\x03R\x05rttUs\x12\x10\n" +
+	"\x03mtu\x18\x06 \x01(\x05R\x03mtu\x12\x10\n" +
+	"\x03why\x18\a \x01(\tR\x03why\"'\n" +
+	"\x11EnableMeshRequest\x12\x12\n" +
+	"\x04look\x18\x01 \x01(\bR\x04look\"\x85\x01\n" +
+	"\x12EnableMeshResponse\x12>\n" +
+	"\aoutside\x18\x01 \x03(\v2$.shoal.v1.EnableMeshResponse.OutsideR\aoutside\x1a/\n" +
+	"\aOutside\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
+	"\x03why\x18\x02 \x01(\tR\x03why2\xdc1\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -27749,7 +28153,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06Events\x12\x17.shoal.v1.EventsRequest\x1a\x0f.shoal.v1.Event0\x01\x12:\n" +
 	"\x05Watch\x12\x16.shoal.v1.WatchRequest\x1a\x17.shoal.v1.WatchResponse0\x01\x12J\n" +
 	"\vShowCluster\x12\x1c.shoal.v1.ShowClusterRequest\x1a\x1d.shoal.v1.ShowClusterResponse\x12P\n" +
-	"\rUpdateCluster\x12\x1e.shoal.v1.UpdateClusterRequest\x1a\x1f.shoal.v1.UpdateClusterResponse\x12D\n" +
+	"\rUpdateCluster\x12\x1e.shoal.v1.UpdateClusterRequest\x1a\x1f.shoal.v1.UpdateClusterResponse\x12G\n" +
+	"\n" +
+	"EnableMesh\x12\x1b.shoal.v1.EnableMeshRequest\x1a\x1c.shoal.v1.EnableMeshResponse\x12D\n" +
 	"\tShowToken\x12\x1a.shoal.v1.ShowTokenRequest\x1a\x1b.shoal.v1.ShowTokenResponse\x12J\n" +
 	"\vRotateToken\x12\x1c.shoal.v1.RotateTokenRequest\x1a\x1d.shoal.v1.RotateTokenResponse\x12;\n" +
 	"\x06ShowCA\x12\x17.shoal.v1.ShowCARequest\x1a\x18.shoal.v1.ShowCAResponse\x12A\n" +
@@ -27868,7 +28274,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 410)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 415)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -28205,97 +28611,102 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*LeaveResponse)(nil),                     // 332: shoal.v1.LeaveResponse
 	(*DoctorRequest)(nil),                     // 333: shoal.v1.DoctorRequest
 	(*DoctorResponse)(nil),                    // 334: shoal.v1.DoctorResponse
-	nil,                                       // 335: shoal.v1.Network.LabelsEntry
-	nil,                                       // 336: shoal.v1.Network.OptionsEntry
-	nil,                                       // 337: shoal.v1.Network.ReservedEntry
-	nil,                                       // 338: shoal.v1.Network.IpamOptionsEntry
-	nil,                                       // 339: shoal.v1.Network.ConfigsEntry
-	nil,                                       // 340: shoal.v1.Network.ParentsEntry
-	nil,                                       // 341: shoal.v1.NetworkConfig.ReservedEntry
-	nil,                                       // 342: shoal.v1.NetworkConfig.OptionsEntry
-	(*LANReport_Device)(nil),                  // 343: shoal.v1.LANReport.Device
-	(*LANReport_Taken)(nil),                   // 344: shoal.v1.LANReport.Taken
-	nil,                                       // 345: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 346: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 347: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 348: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 349: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 350: shoal.v1.ServiceSpec.LabelsEntry
-	(*Outside_Server)(nil),                    // 351: shoal.v1.Outside.Server
-	(*Outside_StandIn)(nil),                   // 352: shoal.v1.Outside.StandIn
-	(*Outside_FailedLookup)(nil),              // 353: shoal.v1.Outside.FailedLookup
-	(*ProxyCertificatesResponse_Host)(nil),    // 354: shoal.v1.ProxyCertificatesResponse.Host
-	nil,                                       // 355: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	(*ProxyChallengesResponse_Challenge)(nil), // 356: shoal.v1.ProxyChallengesResponse.Challenge
-	(*NameScope_Private)(nil),                 // 357: shoal.v1.NameScope.Private
-	nil,                                       // 358: shoal.v1.Cause.ArgsEntry
-	nil,                                       // 359: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                       // 360: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                       // 361: shoal.v1.User.QuotaEntry
-	nil,                                       // 362: shoal.v1.User.UsedEntry
-	nil,                                       // 363: shoal.v1.UpdateUserRequest.SetQuotaEntry
-	nil,                                       // 364: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                       // 365: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                       // 366: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                       // 367: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	nil,                                       // 368: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),            // 369: shoal.v1.AddressStatus.Obstacle
-	nil,                                       // 370: shoal.v1.Event.AttributesEntry
-	nil,                                       // 371: shoal.v1.Attached.LabelsEntry
-	nil,                                       // 372: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),               // 373: shoal.v1.ShowCAResponse.Root
-	nil,                                       // 374: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil),       // 375: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),         // 376: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 377: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 378: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 379: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 380: shoal.v1.ReportRequest.CanaryCountsEntry
-	(*ReportRequest_Fault)(nil),               // 381: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil),       // 382: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 383: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 384: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 385: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 386: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 387: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 388: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 389: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 390: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),                // 391: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 392: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),                // 393: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 394: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 395: shoal.v1.StatsResponse.Machine
-	nil,                                       // 396: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 397: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 398: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 399: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 400: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 401: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 402: shoal.v1.ChangesResponse.Change
-	nil,                                       // 403: shoal.v1.Image.LabelsEntry
-	nil,                                       // 404: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 405: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 406: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 407: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 408: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),              // 409: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 410: shoal.v1.DoctorResponse.Object
+	(*MeshNode)(nil),                          // 335: shoal.v1.MeshNode
+	(*Way)(nil),                               // 336: shoal.v1.Way
+	(*EnableMeshRequest)(nil),                 // 337: shoal.v1.EnableMeshRequest
+	(*EnableMeshResponse)(nil),                // 338: shoal.v1.EnableMeshResponse
+	nil,                                       // 339: shoal.v1.Network.LabelsEntry
+	nil,                                       // 340: shoal.v1.Network.OptionsEntry
+	nil,                                       // 341: shoal.v1.Network.ReservedEntry
+	nil,                                       // 342: shoal.v1.Network.IpamOptionsEntry
+	nil,                                       // 343: shoal.v1.Network.ConfigsEntry
+	nil,                                       // 344: shoal.v1.Network.ParentsEntry
+	nil,                                       // 345: shoal.v1.NetworkConfig.ReservedEntry
+	nil,                                       // 346: shoal.v1.NetworkConfig.OptionsEntry
+	(*LANReport_Device)(nil),                  // 347: shoal.v1.LANReport.Device
+	(*LANReport_Taken)(nil),                   // 348: shoal.v1.LANReport.Taken
+	nil,                                       // 349: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 350: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 351: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 352: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 353: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 354: shoal.v1.ServiceSpec.LabelsEntry
+	(*Outside_Server)(nil),                    // 355: shoal.v1.Outside.Server
+	(*Outside_StandIn)(nil),                   // 356: shoal.v1.Outside.StandIn
+	(*Outside_FailedLookup)(nil),              // 357: shoal.v1.Outside.FailedLookup
+	(*ProxyCertificatesResponse_Host)(nil),    // 358: shoal.v1.ProxyCertificatesResponse.Host
+	nil,                                       // 359: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	(*ProxyChallengesResponse_Challenge)(nil), // 360: shoal.v1.ProxyChallengesResponse.Challenge
+	(*NameScope_Private)(nil),                 // 361: shoal.v1.NameScope.Private
+	nil,                                       // 362: shoal.v1.Cause.ArgsEntry
+	nil,                                       // 363: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                       // 364: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                       // 365: shoal.v1.User.QuotaEntry
+	nil,                                       // 366: shoal.v1.User.UsedEntry
+	nil,                                       // 367: shoal.v1.UpdateUserRequest.SetQuotaEntry
+	nil,                                       // 368: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                       // 369: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                       // 370: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                       // 371: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	nil,                                       // 372: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),            // 373: shoal.v1.AddressStatus.Obstacle
+	nil,                                       // 374: shoal.v1.Event.AttributesEntry
+	nil,                                       // 375: shoal.v1.Attached.LabelsEntry
+	nil,                                       // 376: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),               // 377: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 378: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil),       // 379: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),         // 380: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 381: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 382: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 383: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 384: shoal.v1.ReportRequest.CanaryCountsEntry
+	(*ReportRequest_Fault)(nil),               // 385: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil),       // 386: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 387: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 388: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 389: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 390: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 391: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 392: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 393: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 394: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),                // 395: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 396: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),                // 397: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 398: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 399: shoal.v1.StatsResponse.Machine
+	nil,                                       // 400: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 401: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 402: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 403: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 404: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 405: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 406: shoal.v1.ChangesResponse.Change
+	nil,                                       // 407: shoal.v1.Image.LabelsEntry
+	nil,                                       // 408: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 409: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 410: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 411: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 412: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),              // 413: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 414: shoal.v1.DoctorResponse.Object
+	(*EnableMeshResponse_Outside)(nil),        // 415: shoal.v1.EnableMeshResponse.Outside
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	335, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	336, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	337, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
-	338, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
-	339, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
-	340, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
-	341, // 6: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
-	342, // 7: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
+	339, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	340, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	341, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	342, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
+	343, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
+	344, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
+	345, // 6: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
+	346, // 7: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
 	102, // 8: shoal.v1.ConfigureNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
-	343, // 9: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
-	344, // 10: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
+	347, // 9: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
+	348, // 10: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
 	9,   // 11: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	345, // 12: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	349, // 12: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	19,  // 13: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	17,  // 14: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	16,  // 15: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -28303,12 +28714,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	14,  // 17: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	13,  // 18: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	11,  // 19: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	346, // 20: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	350, // 20: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	18,  // 21: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	347, // 22: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	348, // 23: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	349, // 24: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	350, // 25: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	351, // 22: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	352, // 23: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	353, // 24: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	354, // 25: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	10,  // 26: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	12,  // 27: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	20,  // 28: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -28316,8 +28727,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	44,  // 30: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
 	44,  // 31: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
 	43,  // 32: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
-	351, // 33: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
-	353, // 34: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
+	355, // 33: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
+	357, // 34: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
 	24,  // 35: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
 	28,  // 36: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
 	27,  // 37: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
@@ -28325,8 +28736,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	26,  // 39: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
 	25,  // 40: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
 	26,  // 41: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	354, // 42: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	356, // 43: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	358, // 42: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	360, // 43: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
 	21,  // 44: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
 	46,  // 45: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
 	46,  // 46: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
@@ -28341,8 +28752,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	51,  // 55: shoal.v1.Service.names:type_name -> shoal.v1.NameScope
 	23,  // 56: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
 	22,  // 57: shoal.v1.Service.outside:type_name -> shoal.v1.Outside
-	357, // 58: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
-	358, // 59: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	361, // 58: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
+	362, // 59: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
 	52,  // 60: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
 	52,  // 61: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
 	12,  // 62: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
@@ -28353,510 +28764,518 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	57,  // 67: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
 	53,  // 68: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
 	52,  // 69: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
-	359, // 70: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	360, // 71: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	363, // 70: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	364, // 71: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	6,   // 72: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	53,  // 73: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
 	59,  // 74: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
-	61,  // 75: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
-	62,  // 76: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
-	62,  // 77: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
-	141, // 78: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
-	143, // 79: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
-	73,  // 80: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	361, // 81: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
-	362, // 82: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
-	71,  // 83: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
-	72,  // 84: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	71,  // 85: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
-	84,  // 86: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
-	71,  // 87: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
-	72,  // 88: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	363, // 89: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
-	71,  // 90: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
-	84,  // 91: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
-	71,  // 92: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
-	71,  // 93: shoal.v1.Login.user:type_name -> shoal.v1.User
-	168, // 94: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
-	71,  // 95: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
-	71,  // 96: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
-	92,  // 97: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
-	92,  // 98: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
-	91,  // 99: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
-	99,  // 100: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
-	133, // 101: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
-	139, // 102: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
-	104, // 103: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
-	158, // 104: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	50,  // 105: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
-	58,  // 106: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 107: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
-	60,  // 108: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	364, // 109: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	365, // 110: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	366, // 111: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	367, // 112: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	1,   // 113: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
-	1,   // 114: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	368, // 115: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
-	109, // 116: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	369, // 117: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
-	108, // 118: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
-	108, // 119: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
-	108, // 120: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
-	108, // 121: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
-	108, // 122: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
-	108, // 123: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
-	58,  // 124: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	50,  // 125: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	58,  // 126: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	50,  // 127: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	222, // 128: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
-	117, // 129: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
-	158, // 130: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	50,  // 131: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	58,  // 132: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	223, // 133: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
-	118, // 134: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
-	159, // 135: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	370, // 136: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	52,  // 137: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
-	21,  // 138: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	50,  // 139: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	21,  // 140: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	47,  // 141: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
-	50,  // 142: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	50,  // 143: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	12,  // 144: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	10,  // 145: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	20,  // 146: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	58,  // 147: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	58,  // 148: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	57,  // 149: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	57,  // 150: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	58,  // 151: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	58,  // 152: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	16,  // 153: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	156, // 154: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 155: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	11,  // 156: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	58,  // 157: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	137, // 158: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	121, // 159: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	123, // 160: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	145, // 161: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	147, // 162: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	58,  // 163: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	371, // 164: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	10,  // 165: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	58,  // 166: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	60,  // 167: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	372, // 168: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	60,  // 169: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	60,  // 170: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	61,  // 171: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	60,  // 172: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	60,  // 173: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	168, // 174: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	205, // 175: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	171, // 176: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	1,   // 177: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
-	58,  // 178: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
-	58,  // 179: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
-	168, // 180: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	171, // 181: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	60,  // 182: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	373, // 183: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	373, // 184: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	15,  // 185: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 186: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	374, // 187: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	15,  // 188: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 189: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 190: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 191: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	15,  // 192: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	102, // 193: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	15,  // 194: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	15,  // 195: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	21,  // 196: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	21,  // 197: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	47,  // 198: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	200, // 199: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	375, // 200: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	58,  // 201: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 202: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	50,  // 203: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	60,  // 204: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	61,  // 205: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	25,  // 206: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	205, // 207: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	376, // 208: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	108, // 209: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	206, // 210: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	9,   // 211: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	377, // 212: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	381, // 213: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	378, // 214: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	6,   // 215: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	208, // 216: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	379, // 217: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	380, // 218: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	5,   // 219: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
-	110, // 220: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	381, // 221: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	382, // 222: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	212, // 223: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	212, // 224: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	219, // 225: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	220, // 226: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	221, // 227: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	384, // 228: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	383, // 229: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	220, // 230: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	219, // 231: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	385, // 232: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	220, // 233: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	387, // 234: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	386, // 235: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	219, // 236: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	388, // 237: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	389, // 238: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	234, // 239: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	238, // 240: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	53,  // 241: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	391, // 242: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	238, // 243: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	52,  // 244: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	58,  // 245: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	244, // 246: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 247: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	58,  // 248: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	392, // 249: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	52,  // 250: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	128, // 251: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	393, // 252: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	394, // 253: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	395, // 254: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	398, // 255: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	399, // 256: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	400, // 257: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	401, // 258: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	261, // 259: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	52,  // 260: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	16,  // 261: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	402, // 262: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	56,  // 263: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	403, // 264: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	284, // 265: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	289, // 266: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	52,  // 267: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	289, // 268: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	284, // 269: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	404, // 270: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	405, // 271: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	308, // 272: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	219, // 273: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	406, // 274: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	407, // 275: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	308, // 276: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	408, // 277: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	60,  // 278: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	326, // 279: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	60,  // 280: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
-	60,  // 281: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	60,  // 282: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	60,  // 283: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	409, // 284: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	410, // 285: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	2,   // 286: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
-	352, // 287: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
-	355, // 288: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	56,  // 289: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	53,  // 290: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	46,  // 291: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	52,  // 292: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	390, // 293: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	396, // 294: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	397, // 295: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	261, // 296: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 297: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	52,  // 298: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	102, // 299: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	104, // 300: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	106, // 301: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	121, // 302: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	123, // 303: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	111, // 304: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	113, // 305: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	115, // 306: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	117, // 307: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	119, // 308: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	129, // 309: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	131, // 310: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	133, // 311: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	135, // 312: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	137, // 313: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	139, // 314: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	141, // 315: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	143, // 316: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	145, // 317: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	147, // 318: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	186, // 319: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	188, // 320: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	190, // 321: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	192, // 322: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	194, // 323: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	196, // 324: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	198, // 325: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	222, // 326: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	224, // 327: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	29,  // 328: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	31,  // 329: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	33,  // 330: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	35,  // 331: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	37,  // 332: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	39,  // 333: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	41,  // 334: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	201, // 335: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	158, // 336: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	160, // 337: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	162, // 338: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	127, // 339: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	125, // 340: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	63,  // 341: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	67,  // 342: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	174, // 343: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	176, // 344: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	178, // 345: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	182, // 346: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	7,   // 347: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	65,  // 348: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	180, // 349: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	282, // 350: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	74,  // 351: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	76,  // 352: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	78,  // 353: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	80,  // 354: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	82,  // 355: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	83,  // 356: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	85,  // 357: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	87,  // 358: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	93,  // 359: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	89,  // 360: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	95,  // 361: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	97,  // 362: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	100, // 363: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	169, // 364: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	172, // 365: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	164, // 366: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	166, // 367: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	184, // 368: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	203, // 369: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	207, // 370: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	210, // 371: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	217, // 372: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	213, // 373: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	215, // 374: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	226, // 375: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	148, // 376: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	150, // 377: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	152, // 378: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	3,   // 379: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
-	154, // 380: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	69,  // 381: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	285, // 382: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	287, // 383: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	290, // 384: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	292, // 385: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	294, // 386: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	295, // 387: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	297, // 388: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	299, // 389: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	301, // 390: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	303, // 391: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	305, // 392: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	306, // 393: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	247, // 394: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	249, // 395: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	309, // 396: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	311, // 397: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	313, // 398: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	315, // 399: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	317, // 400: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	319, // 401: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	255, // 402: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	256, // 403: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	262, // 404: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	264, // 405: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	259, // 406: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	280, // 407: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	266, // 408: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	268, // 409: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	270, // 410: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	272, // 411: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	274, // 412: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	276, // 413: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	278, // 414: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	240, // 415: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	242, // 416: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	127, // 417: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	245, // 418: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	251, // 419: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	253, // 420: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	235, // 421: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	236, // 422: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	232, // 423: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	228, // 424: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	230, // 425: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	333, // 426: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	324, // 427: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	327, // 428: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	329, // 429: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	331, // 430: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	333, // 431: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	322, // 432: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	321, // 433: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	103, // 434: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	105, // 435: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	107, // 436: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	122, // 437: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	124, // 438: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	112, // 439: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	114, // 440: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	116, // 441: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	118, // 442: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	120, // 443: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	130, // 444: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	132, // 445: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	134, // 446: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	136, // 447: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	138, // 448: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	140, // 449: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	142, // 450: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	144, // 451: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	146, // 452: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	157, // 453: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	187, // 454: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	189, // 455: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	191, // 456: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	193, // 457: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	195, // 458: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	197, // 459: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	199, // 460: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	223, // 461: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	225, // 462: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	30,  // 463: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	32,  // 464: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	34,  // 465: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	36,  // 466: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	38,  // 467: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	40,  // 468: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	42,  // 469: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	202, // 470: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	159, // 471: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	161, // 472: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	163, // 473: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	128, // 474: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	126, // 475: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	64,  // 476: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	68,  // 477: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	175, // 478: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	177, // 479: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	179, // 480: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	183, // 481: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	8,   // 482: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	66,  // 483: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	181, // 484: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	283, // 485: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	75,  // 486: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	77,  // 487: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	79,  // 488: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	81,  // 489: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	84,  // 490: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	84,  // 491: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	86,  // 492: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	88,  // 493: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	94,  // 494: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	90,  // 495: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	96,  // 496: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	98,  // 497: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	101, // 498: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	170, // 499: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	173, // 500: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	165, // 501: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	167, // 502: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	185, // 503: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	204, // 504: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	209, // 505: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	211, // 506: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	218, // 507: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	214, // 508: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	216, // 509: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	227, // 510: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	149, // 511: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	151, // 512: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	153, // 513: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	4,   // 514: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
-	155, // 515: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	70,  // 516: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	286, // 517: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	288, // 518: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	291, // 519: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	293, // 520: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	296, // 521: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	296, // 522: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	298, // 523: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	300, // 524: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	302, // 525: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	304, // 526: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	288, // 527: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	307, // 528: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	248, // 529: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	250, // 530: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	310, // 531: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	312, // 532: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	314, // 533: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	316, // 534: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	318, // 535: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	320, // 536: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	258, // 537: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	257, // 538: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	263, // 539: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	265, // 540: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	260, // 541: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	281, // 542: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	267, // 543: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	269, // 544: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	271, // 545: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	273, // 546: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	275, // 547: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	277, // 548: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	279, // 549: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	241, // 550: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	243, // 551: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	128, // 552: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	246, // 553: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	252, // 554: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	254, // 555: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	239, // 556: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	237, // 557: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	233, // 558: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	229, // 559: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	231, // 560: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	334, // 561: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	325, // 562: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	328, // 563: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	330, // 564: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	332, // 565: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	334, // 566: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	323, // 567: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	328, // 568: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	434, // [434:569] is the sub-list for method output_type
-	299, // [299:434] is the sub-list for method input_type
-	299, // [299:299] is the sub-list for extension type_name
-	299, // [299:299] is the sub-list for extension extendee
-	0,   // [0:299] is the sub-list for field type_name
+	335, // 75: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
+	336, // 76: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
+	61,  // 77: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
+	62,  // 78: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
+	62,  // 79: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
+	141, // 80: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	143, // 81: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	73,  // 82: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
+	365, // 83: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
+	366, // 84: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
+	71,  // 85: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
+	72,  // 86: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	71,  // 87: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
+	84,  // 88: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
+	71,  // 89: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
+	72,  // 90: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	367, // 91: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
+	71,  // 92: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
+	84,  // 93: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
+	71,  // 94: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
+	71,  // 95: shoal.v1.Login.user:type_name -> shoal.v1.User
+	168, // 96: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
+	71,  // 97: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
+	71,  // 98: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
+	92,  // 99: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
+	92,  // 100: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
+	91,  // 101: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
+	99,  // 102: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
+	133, // 103: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
+	139, // 104: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
+	104, // 105: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
+	158, // 106: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	50,  // 107: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
+	58,  // 108: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 109: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
+	60,  // 110: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
+	368, // 111: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	369, // 112: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	370, // 113: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	371, // 114: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	1,   // 115: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 116: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
+	372, // 117: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	109, // 118: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
+	373, // 119: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	108, // 120: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
+	108, // 121: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
+	108, // 122: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
+	108, // 123: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
+	108, // 124: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
+	108, // 125: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
+	58,  // 126: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	50,  // 127: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	58,  // 128: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	50,  // 129: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	222, // 130: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	117, // 131: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
+	158, // 132: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	50,  // 133: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	58,  // 134: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	223, // 135: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	118, // 136: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
+	159, // 137: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
+	374, // 138: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	52,  // 139: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
+	21,  // 140: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	50,  // 141: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	21,  // 142: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	47,  // 143: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
+	50,  // 144: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	50,  // 145: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	12,  // 146: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	10,  // 147: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	20,  // 148: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	58,  // 149: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	58,  // 150: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	57,  // 151: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	57,  // 152: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	58,  // 153: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	58,  // 154: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	16,  // 155: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	156, // 156: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 157: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	11,  // 158: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	58,  // 159: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	137, // 160: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	121, // 161: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	123, // 162: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	145, // 163: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	147, // 164: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	58,  // 165: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	375, // 166: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	10,  // 167: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	58,  // 168: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	60,  // 169: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	376, // 170: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	60,  // 171: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	60,  // 172: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	61,  // 173: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	60,  // 174: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	60,  // 175: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	168, // 176: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	205, // 177: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	171, // 178: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	60,  // 179: shoal.v1.JoinNodeResponse.relays:type_name -> shoal.v1.NodeInfo
+	1,   // 180: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
+	58,  // 181: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
+	58,  // 182: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
+	168, // 183: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	171, // 184: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	60,  // 185: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	377, // 186: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	377, // 187: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	15,  // 188: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 189: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	378, // 190: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	15,  // 191: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 192: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 193: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 194: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	15,  // 195: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	102, // 196: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	15,  // 197: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	15,  // 198: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	21,  // 199: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	21,  // 200: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	47,  // 201: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
+	200, // 202: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	379, // 203: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	58,  // 204: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 205: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	50,  // 206: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	60,  // 207: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	61,  // 208: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	25,  // 209: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	205, // 210: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	380, // 211: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	108, // 212: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	206, // 213: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	9,   // 214: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	381, // 215: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	385, // 216: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	382, // 217: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	6,   // 218: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	208, // 219: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	383, // 220: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	384, // 221: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	5,   // 222: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
+	110, // 223: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	385, // 224: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	335, // 225: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
+	336, // 226: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
+	386, // 227: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	212, // 228: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	212, // 229: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	219, // 230: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	220, // 231: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	221, // 232: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	388, // 233: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	387, // 234: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	220, // 235: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	219, // 236: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	389, // 237: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	220, // 238: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	391, // 239: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	390, // 240: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	219, // 241: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	392, // 242: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	393, // 243: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	234, // 244: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	238, // 245: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	53,  // 246: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	395, // 247: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	238, // 248: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	52,  // 249: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	58,  // 250: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	244, // 251: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 252: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	58,  // 253: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	396, // 254: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	52,  // 255: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	128, // 256: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	397, // 257: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	398, // 258: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	399, // 259: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	402, // 260: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	403, // 261: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	404, // 262: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	405, // 263: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	261, // 264: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	52,  // 265: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	16,  // 266: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	406, // 267: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	56,  // 268: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	407, // 269: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	284, // 270: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	289, // 271: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	52,  // 272: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	289, // 273: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	284, // 274: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	408, // 275: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	409, // 276: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	308, // 277: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	219, // 278: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	410, // 279: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	411, // 280: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	308, // 281: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	412, // 282: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	60,  // 283: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	326, // 284: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	60,  // 285: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	60,  // 286: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	60,  // 287: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	60,  // 288: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	413, // 289: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	414, // 290: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	415, // 291: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
+	2,   // 292: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
+	356, // 293: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
+	359, // 294: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	56,  // 295: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	53,  // 296: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	46,  // 297: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	52,  // 298: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	394, // 299: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	400, // 300: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	401, // 301: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	261, // 302: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 303: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	52,  // 304: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	102, // 305: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	104, // 306: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	106, // 307: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	121, // 308: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	123, // 309: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	111, // 310: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	113, // 311: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	115, // 312: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	117, // 313: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	119, // 314: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	129, // 315: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	131, // 316: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	133, // 317: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	135, // 318: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	137, // 319: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	139, // 320: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	141, // 321: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	143, // 322: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	145, // 323: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	147, // 324: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	186, // 325: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	188, // 326: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	190, // 327: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	192, // 328: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	194, // 329: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	196, // 330: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	198, // 331: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	222, // 332: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	224, // 333: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	29,  // 334: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	31,  // 335: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	33,  // 336: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	35,  // 337: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	37,  // 338: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	39,  // 339: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	41,  // 340: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	201, // 341: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	158, // 342: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	160, // 343: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	162, // 344: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	127, // 345: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	125, // 346: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	63,  // 347: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	67,  // 348: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	337, // 349: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
+	174, // 350: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	176, // 351: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	178, // 352: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	182, // 353: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	7,   // 354: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	65,  // 355: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	180, // 356: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	282, // 357: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	74,  // 358: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	76,  // 359: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	78,  // 360: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	80,  // 361: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	82,  // 362: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	83,  // 363: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	85,  // 364: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	87,  // 365: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	93,  // 366: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	89,  // 367: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	95,  // 368: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	97,  // 369: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	100, // 370: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	169, // 371: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	172, // 372: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	164, // 373: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	166, // 374: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	184, // 375: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	203, // 376: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	207, // 377: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	210, // 378: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	217, // 379: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	213, // 380: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	215, // 381: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	226, // 382: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	148, // 383: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	150, // 384: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	152, // 385: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	3,   // 386: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
+	154, // 387: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	69,  // 388: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	285, // 389: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	287, // 390: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	290, // 391: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	292, // 392: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	294, // 393: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	295, // 394: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	297, // 395: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	299, // 396: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	301, // 397: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	303, // 398: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	305, // 399: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	306, // 400: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	247, // 401: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	249, // 402: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	309, // 403: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	311, // 404: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	313, // 405: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	315, // 406: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	317, // 407: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	319, // 408: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	255, // 409: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	256, // 410: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	262, // 411: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	264, // 412: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	259, // 413: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	280, // 414: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	266, // 415: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	268, // 416: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	270, // 417: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	272, // 418: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	274, // 419: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	276, // 420: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	278, // 421: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	240, // 422: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	242, // 423: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	127, // 424: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	245, // 425: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	251, // 426: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	253, // 427: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	235, // 428: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	236, // 429: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	232, // 430: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	228, // 431: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	230, // 432: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	333, // 433: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	324, // 434: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	327, // 435: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	329, // 436: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	331, // 437: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	333, // 438: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	322, // 439: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	321, // 440: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	103, // 441: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	105, // 442: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	107, // 443: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	122, // 444: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	124, // 445: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	112, // 446: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	114, // 447: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	116, // 448: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	118, // 449: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	120, // 450: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	130, // 451: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	132, // 452: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	134, // 453: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	136, // 454: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	138, // 455: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	140, // 456: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	142, // 457: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	144, // 458: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	146, // 459: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	157, // 460: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	187, // 461: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	189, // 462: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	191, // 463: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	193, // 464: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	195, // 465: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	197, // 466: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	199, // 467: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	223, // 468: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	225, // 469: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	30,  // 470: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	32,  // 471: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	34,  // 472: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	36,  // 473: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	38,  // 474: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	40,  // 475: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	42,  // 476: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	202, // 477: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	159, // 478: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	161, // 479: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	163, // 480: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	128, // 481: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	126, // 482: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	64,  // 483: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	68,  // 484: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	338, // 485: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
+	175, // 486: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	177, // 487: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	179, // 488: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	183, // 489: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	8,   // 490: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	66,  // 491: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	181, // 492: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	283, // 493: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	75,  // 494: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	77,  // 495: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	79,  // 496: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	81,  // 497: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	84,  // 498: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	84,  // 499: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	86,  // 500: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	88,  // 501: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	94,  // 502: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	90,  // 503: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	96,  // 504: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	98,  // 505: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	101, // 506: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	170, // 507: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	173, // 508: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	165, // 509: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	167, // 510: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	185, // 511: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	204, // 512: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	209, // 513: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	211, // 514: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	218, // 515: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	214, // 516: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	216, // 517: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	227, // 518: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	149, // 519: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	151, // 520: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	153, // 521: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	4,   // 522: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
+	155, // 523: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	70,  // 524: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	286, // 525: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	288, // 526: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	291, // 527: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	293, // 528: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	296, // 529: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	296, // 530: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	298, // 531: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	300, // 532: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	302, // 533: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	304, // 534: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	288, // 535: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	307, // 536: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	248, // 537: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	250, // 538: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	310, // 539: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	312, // 540: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	314, // 541: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	316, // 542: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	318, // 543: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	320, // 544: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	258, // 545: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	257, // 546: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	263, // 547: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	265, // 548: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	260, // 549: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	281, // 550: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	267, // 551: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	269, // 552: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	271, // 553: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	273, // 554: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	275, // 555: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	277, // 556: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	279, // 557: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	241, // 558: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	243, // 559: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	128, // 560: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	246, // 561: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	252, // 562: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	254, // 563: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	239, // 564: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	237, // 565: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	233, // 566: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	229, // 567: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	231, // 568: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	334, // 569: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	325, // 570: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	328, // 571: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	330, // 572: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	332, // 573: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	334, // 574: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	323, // 575: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	328, // 576: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	441, // [441:577] is the sub-list for method output_type
+	305, // [305:441] is the sub-list for method input_type
+	305, // [305:305] is the sub-list for extension type_name
+	305, // [305:305] is the sub-list for extension extendee
+	0,   // [0:305] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -28913,14 +29332,14 @@ func file_shoal_v1_shoal_proto_init() {
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[392].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[396].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   410,
+			NumMessages:   415,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -139,6 +139,8 @@ const (
 	ControlShowClusterProcedure = "/shoal.v1.Control/ShowCluster"
 	// ControlUpdateClusterProcedure is the fully-qualified name of the Control's UpdateCluster RPC.
 	ControlUpdateClusterProcedure = "/shoal.v1.Control/UpdateCluster"
+	// ControlEnableMeshProcedure is the fully-qualified name of the Control's EnableMesh RPC.
+	ControlEnableMeshProcedure = "/shoal.v1.Control/EnableMesh"
 	// ControlShowTokenProcedure is the fully-qualified name of the Control's ShowToken RPC.
 	ControlShowTokenProcedure = "/shoal.v1.Control/ShowToken"
 	// ControlRotateTokenProcedure is the fully-qualified name of the Control's RotateToken RPC.
@@ -391,6 +393,8 @@ type ControlClient interface {
 	Watch(context.Context, *connect.Request[v1.WatchRequest]) (*connect.ServerStreamForClient[v1.WatchResponse], error)
 	ShowCluster(context.Context, *connect.Request[v1.ShowClusterRequest]) (*connect.Response[v1.ShowClusterResponse], error)
 	UpdateCluster(context.Context, *connect.Request[v1.UpdateClusterRequest]) (*connect.Response[v1.UpdateClusterResponse], error)
+	// EnableMesh has the nodes move into the mesh, one after the other.
+	EnableMesh(context.Context, *connect.Request[v1.EnableMeshRequest]) (*connect.Response[v1.EnableMeshResponse], error)
 	// Join tokens and the cluster's authority.
 	ShowToken(context.Context, *connect.Request[v1.ShowTokenRequest]) (*connect.Response[v1.ShowTokenResponse], error)
 	RotateToken(context.Context, *connect.Request[v1.RotateTokenRequest]) (*connect.Response[v1.RotateTokenResponse], error)
@@ -731,6 +735,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("UpdateCluster")),
 			connect.WithClientOptions(opts...),
 		),
+		enableMesh: connect.NewClient[v1.EnableMeshRequest, v1.EnableMeshResponse](
+			httpClient,
+			baseURL+ControlEnableMeshProcedure,
+			connect.WithSchema(controlMethods.ByName("EnableMesh")),
+			connect.WithClientOptions(opts...),
+		),
 		showToken: connect.NewClient[v1.ShowTokenRequest, v1.ShowTokenResponse](
 			httpClient,
 			baseURL+ControlShowTokenProcedure,
@@ -1014,6 +1024,7 @@ type controlClient struct {
 	watch             *connect.Client[v1.WatchRequest, v1.WatchResponse]
 	showCluster       *connect.Client[v1.ShowClusterRequest, v1.ShowClusterResponse]
 	updateCluster     *connect.Client[v1.UpdateClusterRequest, v1.UpdateClusterResponse]
+	enableMesh        *connect.Client[v1.EnableMeshRequest, v1.EnableMeshResponse]
 	showToken         *connect.Client[v1.ShowTokenRequest, v1.ShowTokenResponse]
 	rotateToken       *connect.Client[v1.RotateTokenRequest, v1.RotateTokenResponse]
 	showCA            *connect.Client[v1.ShowCARequest, v1.ShowCAResponse]
@@ -1275,6 +1286,11 @@ func (c *controlClient) UpdateCluster(ctx context.Context, req *connect.Request[
 	return c.updateCluster.CallUnary(ctx, req)
 }
 
+// EnableMesh calls shoal.v1.Control.EnableMesh.
+func (c *controlClient) EnableMesh(ctx context.Context, req *connect.Request[v1.EnableMeshRequest]) (*connect.Response[v1.EnableMeshResponse], error) {
+	return c.enableMesh.CallUnary(ctx, req)
+}
+
 // ShowToken calls shoal.v1.Control.ShowToken.
 func (c *controlClient) ShowToken(ctx context.Context, req *connect.Request[v1.ShowTokenRequest]) (*connect.Response[v1.ShowTokenResponse], error) {
 	return c.showToken.CallUnary(ctx, req)
@@ -1534,6 +1550,8 @@ type ControlHandler interface {
 	Watch(context.Context, *connect.Request[v1.WatchRequest], *connect.ServerStream[v1.WatchResponse]) error
 	ShowCluster(context.Context, *connect.Request[v1.ShowClusterRequest]) (*connect.Response[v1.ShowClusterResponse], error)
 	UpdateCluster(context.Context, *connect.Request[v1.UpdateClusterRequest]) (*connect.Response[v1.UpdateClusterResponse], error)
+	// EnableMesh has the nodes move into the mesh, one after the other.
+	EnableMesh(context.Context, *connect.Request[v1.EnableMeshRequest]) (*connect.Response[v1.EnableMeshResponse], error)
 	// Join tokens and the cluster's authority.
 	ShowToken(context.Context, *connect.Request[v1.ShowTokenRequest]) (*connect.Response[v1.ShowTokenResponse], error)
 	RotateToken(context.Context, *connect.Request[v1.RotateTokenRequest]) (*connect.Response[v1.RotateTokenResponse], error)
@@ -1870,6 +1888,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("UpdateCluster")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlEnableMeshHandler := connect.NewUnaryHandler(
+		ControlEnableMeshProcedure,
+		svc.EnableMesh,
+		connect.WithSchema(controlMethods.ByName("EnableMesh")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlShowTokenHandler := connect.NewUnaryHandler(
 		ControlShowTokenProcedure,
 		svc.ShowToken,
@@ -2194,6 +2218,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlShowClusterHandler.ServeHTTP(w, r)
 		case ControlUpdateClusterProcedure:
 			controlUpdateClusterHandler.ServeHTTP(w, r)
+		case ControlEnableMeshProcedure:
+			controlEnableMeshHandler.ServeHTTP(w, r)
 		case ControlShowTokenProcedure:
 			controlShowTokenHandler.ServeHTTP(w, r)
 		case ControlRotateTokenProcedure:
@@ -2455,6 +2481,10 @@ func (UnimplementedControlHandler) ShowCluster(context.Context, *connect.Request
 
 func (UnimplementedControlHandler) UpdateCluster(context.Context, *connect.Request[v1.UpdateClusterRequest]) (*connect.Response[v1.UpdateClusterResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.UpdateCluster is not implemented"))
+}
+
+func (UnimplementedControlHandler) EnableMesh(context.Context, *connect.Request[v1.EnableMeshRequest]) (*connect.Response[v1.EnableMeshResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.EnableMesh is not implemented"))
 }
 
 func (UnimplementedControlHandler) ShowToken(context.Context, *connect.Request[v1.ShowTokenRequest]) (*connect.Response[v1.ShowTokenResponse], error) {

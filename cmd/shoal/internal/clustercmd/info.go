@@ -47,6 +47,7 @@ type infoJSON struct {
 	ClusterLevel      int32    `json:"cluster_level"`
 	WaitingFor        []string `json:"waiting_for"`
 	Encryption        string   `json:"encryption"`
+	Mesh              string   `json:"mesh,omitempty"`
 }
 
 // fastPathLine says whether established connections pass by the rules, and why.
@@ -77,7 +78,8 @@ func infoCmd(c *cli.Env) *cobra.Command {
 			v := infoJSON{Version: m.Version, Cluster: m.Cluster, NodeID: m.Node.GetId(), Node: m.Node.GetName(), Number: m.Node.GetNumber(),
 				Role: m.Node.GetRole(), Addr: m.Node.GetAddr(), DataPath: m.DataPath, DataPathReason: m.DataPathReason, FastPath: m.FastPath, FastPathReason: m.FastPathReason, DataDir: m.DataDir, ControlGroups: m.Limits, Leader: m.Leader, Locked: m.Locked, Problems: m.Problems,
 				CertificateRole: m.CertificateRole, CertificateFromMs: m.CertificateFromMs, CertificateEndMs: m.CertificateEndMs, CA: m.Ca, Roots: m.Roots,
-				Level: m.Level, ClusterLevel: m.ClusterLevel, WaitingFor: append([]string{}, m.Waiting...), Encryption: m.Encryption}
+				Level: m.Level, ClusterLevel: m.ClusterLevel, WaitingFor: append([]string{}, m.Waiting...), Encryption: m.Encryption,
+				Mesh: m.GetMesh()}
 			if format, _ := cmd.Flags().GetString("format"); format != "" {
 				return output.Formatted(c, cmd, format, []infoJSON{v}, func(int) (docker.Object, error) { return dockerInfo(cmd.Context(), c, m, format) })
 			}
@@ -90,6 +92,9 @@ func infoCmd(c *cli.Env) *cobra.Command {
 			}
 			rows := [][]string{{"Node:", m.Node.GetName()}, {"Node ID:", m.Node.GetId()}, {"Cluster:", cluster}, {"Role:", m.Node.GetRole()}, {"Address:", m.Node.GetAddr()},
 				{"Data path:", m.DataPath + " (" + m.DataPathReason + ")"}, {"Fast path:", fastPathLine(m)}, {"Containers:", containersLine(m)}, {"Control groups:", m.Limits}, {"Data directory:", m.DataDir}, {"Agent version:", m.Version}, {"Feature level:", levelLine(m)}}
+			if m.GetMesh() != "" {
+				rows = append(rows, []string{"Mesh:", m.GetMesh()})
+			}
 			if m.Encryption != "" {
 				rows = append(rows, []string{"Encryption:", m.Encryption})
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
@@ -31,11 +32,12 @@ had may be missing. The old Raft log is kept in raft.lost in the data directory.
 		Example: `  shoal init
   shoal init --force-new-cluster     # on the remaining manager
   shoal init --advertise-addr 192.0.2.1
+  shoal init --mesh --advertise-addr 203.0.113.5     # other nodes can be behind NATs
   shoal init --advertise-addr eth1 --default-addr-pool 10.20.0.0/16 --default-addr-pool-mask-length 26`,
 		Args: cli.Exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if req.ForceNewCluster {
-				for _, f := range []string{"advertise-addr", "listen-addr", "data-path-addr", "autolock", "encrypt", "default-addr-pool", "default-addr-pool-mask-length", "data-path-port"} {
+				for _, f := range []string{"advertise-addr", "listen-addr", "data-path-addr", "autolock", "encrypt", "mesh", "default-addr-pool", "default-addr-pool-mask-length", "data-path-port"} {
 					if cmd.Flags().Changed(f) {
 						return cli.UsageError(cmd, fmt.Errorf("--%s can't be used with --force-new-cluster, which keeps the cluster's settings: %s", f, cmd.UseLine()))
 					}
@@ -51,9 +53,9 @@ had may be missing. The old Raft log is kept in raft.lost in the data directory.
 				return nil
 			}
 			fmt.Fprintf(c.Out, "Created cluster %s, with this node (%s) as its manager.\n\nTo add a worker, start its agent and run on it:\n\n    %s\n\nTo add a manager, run 'shoal token show manager' here and follow the instructions.\nA cluster with three managers tolerates the loss of one.\n",
-				resp.Msg.Cluster, n.Name, joinCommand(resp.Msg.WorkerToken, n))
-			if addr, err := netip.ParseAddr(n.Addr); err == nil && c.Context() == contexts.Default && !ownAddr(addr) {
-				fmt.Fprintf(c.Err, "warning: no interface of this machine has the address %s: other nodes reach this one only if a NAT forwards it here\n", n.Addr)
+				resp.Msg.Cluster, n.Name, joinCommand(resp.Msg.WorkerToken, api.OuterAddr(n)))
+			if at, err := netip.ParseAddrPort(api.OuterAddr(n)); err == nil && c.Context() == contexts.Default && !ownAddr(at.Addr()) {
+				fmt.Fprintf(c.Err, "warning: no interface of this machine has the address %s: other nodes reach this one only if a NAT forwards it here\n", at.Addr())
 			}
 			if k := resp.Msg.UnlockKey; k != "" {
 				fmt.Fprintf(c.Out, "\nThe managers' state on disk is encrypted. After a restart of its agent, a manager needs this\nkey ('shoal unlock'). Don't store it on the managers' disks:\n\n    %s\n", k)
@@ -65,6 +67,7 @@ had may be missing. The old Raft log is kept in raft.lost in the data directory.
 	f.BoolVar(&req.ForceNewCluster, "force-new-cluster", false, "recover the cluster with this node as its only manager, after the others were permanently lost")
 	f.BoolVar(&req.Autolock, "autolock", false, "encrypt the managers' state on disk; after a restart they need 'shoal unlock'")
 	f.BoolVar(&req.Encrypt, "encrypt", false, "encrypt the traffic of all overlay networks between nodes, which then need WireGuard to run tasks on them")
+	f.BoolVar(&req.Mesh, "mesh", false, "connect the nodes through WireGuard, so that they can be behind NATs; only some need the control port open, for TCP and UDP")
 	f.StringVar(&req.AdvertiseAddr, "advertise-addr", "", "address or interface that other nodes use to reach this one (default: the source address of the default route)")
 	bindFlags(f, &req.ListenAddr, &req.DataPathAddr)
 	f.StringSliceVar(&req.AddressPools, "default-addr-pool", nil, "address pool for the networks' subnets, in CIDR format (default "+defaults.Pool+"; repeatable)")
@@ -91,15 +94,12 @@ func bindFlags(f *pflag.FlagSet, listen, dataPath *string) {
 	f.StringVar(dataPath, "data-path-addr", "", "address or interface for the VXLAN traffic between nodes (default: the address that the agent listens on)")
 }
 
-func hostPort(n *shoalv1.NodeInfo) string {
-	host := n.Addr
-	if strings.Contains(host, ":") {
-		host = "[" + host + "]"
+// short leaves the default port out of ADDRESS:PORT.
+func short(addr string) string {
+	if at, err := netip.ParseAddrPort(addr); err == nil && at.Port() == defaults.ControlPort {
+		return at.Addr().String()
 	}
-	if n.ControlPort == defaults.ControlPort {
-		return strings.Trim(host, "[]")
-	}
-	return fmt.Sprintf("%s:%d", host, n.ControlPort)
+	return addr
 }
 
 func joinCmd(c *cli.Env) *cobra.Command {
@@ -111,6 +111,9 @@ func joinCmd(c *cli.Env) *cobra.Command {
 node becomes a worker or a manager. 'shoal token show worker' (or manager) on a manager
 prints the whole command. The token also identifies the cluster's CA, and is sent only to
 nodes with a certificate of that CA.
+
+In a cluster with the mesh, HOST can be any node that this one reaches, and this node needs no
+open port.
 
 With --rejoin, a node that is in the cluster already learns where a manager is now. That needs
 no token. It is only needed if all nodes have got other addresses at once.`,

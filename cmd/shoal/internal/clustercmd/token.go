@@ -6,6 +6,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/uicmd"
@@ -13,8 +14,8 @@ import (
 )
 
 // joinCommand is what to type on a node that is to join.
-func joinCommand(token string, manager *shoalv1.NodeInfo) string {
-	return fmt.Sprintf("shoal join --token %s %s", token, hostPort(manager))
+func joinCommand(token, addr string) string {
+	return fmt.Sprintf("shoal join --token %s %s", token, short(addr))
 }
 
 func tokenCmd(c *cli.Env) *cobra.Command {
@@ -54,8 +55,10 @@ func tokenShow(c *cli.Env) *cobra.Command {
 
 func printToken(c *cli.Env, m *shoalv1.ShowTokenResponse, role string, quiet bool) error {
 	host := ""
-	if len(m.Managers) > 0 {
-		host = hostPort(m.Managers[0])
+	if len(m.GetEntrances()) > 0 {
+		host = short(m.GetEntrances()[0])
+	} else if len(m.Managers) > 0 {
+		host = short(api.OuterAddr(m.Managers[0]))
 	}
 	switch {
 	case c.Output == "json":
@@ -63,7 +66,7 @@ func printToken(c *cli.Env, m *shoalv1.ShowTokenResponse, role string, quiet boo
 	case quiet || host == "":
 		fmt.Fprintln(c.Out, m.Token)
 	default:
-		fmt.Fprintf(c.Out, "To add a %s, start its agent and run on it:\n\n    %s\n", role, joinCommand(m.Token, m.Managers[0]))
+		fmt.Fprintf(c.Out, "To add a %s, start its agent and run on it:\n\n    %s\n", role, joinCommand(m.Token, host))
 	}
 	return nil
 }

@@ -24,19 +24,24 @@ func clusterCmd(c *cli.Env) *cobra.Command {
 }
 
 func updateCmd(c *cli.Env) *cobra.Command {
-	var autolock bool
+	var autolock, mesh bool
 	var history int64
 	var interval uint64
 	cmd := &cobra.Command{
 		Use: "update", Short: "Change the cluster's settings", Args: cli.Exactly(0),
 		Long: `Update changes the settings that its flags name. For a change of autolock the managers
-rewrite their state one after the other. Tasks continue, and commands wait for a moment.`,
+rewrite their state one after the other. Tasks continue, and commands wait for a moment.
+
+With --mesh the nodes move into the mesh one after the other, and the command waits for the
+last. Each first checks that it reaches all others there. Tasks continue.`,
 		Example: "  shoal cluster update --autolock\n  shoal cluster update --autolock=false\n" +
-			"  shoal cluster update --task-history-limit 2",
+			"  shoal cluster update --task-history-limit 2\n  shoal cluster update --mesh",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, changed := cmd.Context(), cmd.Flags().Changed
 			switch {
-			case !changed("autolock") && !changed("task-history-limit") && !changed("snapshot-interval"):
+			case changed("mesh") && !mesh:
+				return cli.UsageError(cmd, errMeshStays)
+			case !mesh && !changed("autolock") && !changed("task-history-limit") && !changed("snapshot-interval"):
 				return cli.UsageError(cmd, cli.ErrNoChange)
 			case changed("snapshot-interval") && interval == 0:
 				return cli.UsageError(cmd, errors.New("--snapshot-interval 0: use 1 or more"))
@@ -56,6 +61,11 @@ rewrite their state one after the other. Tasks continue, and commands wait for a
 					return err
 				}
 			}
+			if mesh {
+				if err := enableMesh(ctx, c); err != nil {
+					return err
+				}
+			}
 			if changed("autolock") {
 				return setAutolock(ctx, c, autolock)
 			}
@@ -64,6 +74,7 @@ rewrite their state one after the other. Tasks continue, and commands wait for a
 	}
 	f := cmd.Flags()
 	f.BoolVar(&autolock, "autolock", false, "encrypt the managers' state on disk; after a restart they need 'shoal unlock'")
+	f.BoolVar(&mesh, "mesh", false, "connect the nodes through WireGuard, so that they can be behind NATs; it can't be turned off again")
 	f.Int64Var(&history, "task-history-limit", 5, "ended tasks that are kept of each replica; negative: all")
 	f.Uint64Var(&interval, "snapshot-interval", 8192, "entries of the managers' log between two snapshots")
 	return cmd

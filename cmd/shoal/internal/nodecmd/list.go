@@ -9,10 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
+	"github.com/shoalnet/shoal/internal/waytext"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -94,10 +96,32 @@ func nodeLs(c *cli.Env) *cobra.Command {
 			if slices.ContainsFunc(nodes, func(n *shoalv1.NodeInfo) bool { return len(n.Unreached) > 0 || n.GetCutOff() != nil || learns(n) }) {
 				l.Columns[len(l.Columns)-1].Wide = false // the message says what is lost, or yet to come
 			}
+			if slices.ContainsFunc(nodes, func(n *shoalv1.NodeInfo) bool { return n.GetMesh() != nil }) {
+				l.Columns = slices.Insert(l.Columns, len(l.Columns)-1, meshColumns(l.Whole)...)
+			}
 			return l.Print(c, cmd, nodes)
 		}}
 	l.AddFlags(c, cmd)
 	return cmd
+}
+
+// meshColumns are shown in a cluster with the mesh.
+func meshColumns(whole bool) []output.Column[*shoalv1.NodeInfo] {
+	return []output.Column[*shoalv1.NodeInfo]{
+		{Head: "RELAY AT", Wide: true, Text: func(n *shoalv1.NodeInfo) string {
+			if !n.GetMesh().GetRelay() {
+				return "-"
+			}
+			return api.OuterAddr(n)
+		}},
+		{Head: "WAYS", Wide: true, Text: func(n *shoalv1.NodeInfo) string {
+			most := 8
+			if whole {
+				most = len(n.GetWays())
+			}
+			return cmp.Or(waytext.List(n.GetWays(), most), "-")
+		}},
+	}
 }
 
 // learns tells of a manager that has no vote yet, as it is still to get the log.

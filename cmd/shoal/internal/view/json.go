@@ -143,12 +143,28 @@ type NodeJSON struct {
 	// Unreached are names of live nodes that VXLAN does not reach from here, or from
 	// which it does not reach this one.
 	Unreached []string `json:"unreached,omitempty"`
+	// Ways lead through the mesh to the nodes that this one exchanges packets with.
+	Ways []wayJSON `json:"ways,omitempty"`
+}
+
+type wayJSON struct {
+	Node string  `json:"node"`
+	Kind string  `json:"kind"`
+	Via  string  `json:"via,omitempty"`
+	Addr string  `json:"addr,omitempty"`
+	RTT  float64 `json:"rtt_ms"`
+	MTU  int32   `json:"mtu,omitempty"`
+	Why  string  `json:"why,omitempty"`
 }
 
 // ToNodeJSON returns the JSON form of a node.
 func ToNodeJSON(n *shoalv1.NodeInfo) (NodeJSON, error) {
 	v, err := api.ToNode(n)
-	return NodeJSON{v, Instant(v.Created), n.Leader, n.Unreached}, err
+	var ways []wayJSON
+	for _, w := range n.GetWays() {
+		ways = append(ways, wayJSON{w.GetNode(), w.GetKind(), w.GetVia(), w.GetAddr(), float64(w.GetRttUs()) / 1000, w.GetMtu(), w.GetWhy()})
+	}
+	return NodeJSON{v, Instant(v.Created), n.Leader, n.Unreached, ways}, err
 }
 
 // NetworkJSON is the JSON form of a network.

@@ -25,6 +25,7 @@ import (
 	"github.com/shoalnet/shoal/internal/backends"
 	backendsnft "github.com/shoalnet/shoal/internal/backends/nft"
 	lanhost "github.com/shoalnet/shoal/internal/lan/host"
+	meshprocess "github.com/shoalnet/shoal/internal/mesh/process"
 	multicastnft "github.com/shoalnet/shoal/internal/multicast/nft"
 	namesprocess "github.com/shoalnet/shoal/internal/names/process"
 	"github.com/shoalnet/shoal/internal/nl"
@@ -99,9 +100,11 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	}
 	defer release()
 	cfg.NameServer = names
+	carrier := meshprocess.NewLauncher(filepath.Join(runDir, "mesh"), meshprocess.Settings{Instance: cfg.Instance})
+	cfg.Mesh = carrier
 	cfg.Cleanup = func() error {
 		return errors.Join(addresses.Cleanup(), os.RemoveAll(cfg.Addresses.File), proxies.Cleanup(), slots.Cleanup(), translations.Cleanup(),
-			names.Cleanup(), lans.Cleanup(), closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
+			carrier.Cleanup(), names.Cleanup(), lans.Cleanup(), closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
 	}
 	cfg.HostRoutes = func() []netip.Prefix {
 		rs, err := nl.HostRoutes()

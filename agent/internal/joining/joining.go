@@ -1,0 +1,90 @@
+// Package joining reads the address that a node is to join at, and the manager's answer.
+package joining
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/defaults"
+	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// ManagerAddr reads the address of a manager to join, with its port or without. The
+// result has a port.
+func ManagerAddr(s string) (string, error) {
+	host, port, err := net.SplitHostPort(s)
+	if err != nil {
+		host, port = s, strconv.Itoa(defaults.ControlPort)
+	}
+	a, err := spec.ParseAddr(host)
+	if err != nil { // a name
+		return net.JoinHostPort(strings.Trim(host, "[]"), port), nil
+	}
+	switch {
+	case a.IsUnspecified() || a.IsMulticast():
+		return "", fmt.Errorf("%s is not the address of a manager: 'shoal node ls' on a manager shows the addresses", a)
+	case a.Is6() && a.IsLinkLocalUnicast():
+		return "", fmt.Errorf("address %s is link-local, so it has another meaning on each machine: give the address that the manager advertises", a)
+	}
+	return net.JoinHostPort(a.String(), port), nil
+}
+
+// ClusterOf is the Cluster of an answer.
+func ClusterOf(c *shoalv1.Cluster) (state.Cluster, error) {
+	if c.GetId() == "" {
+		return state.Cluster{}, errors.New("the manager's answer has no cluster ID")
+	}
+	out := state.Cluster{ID: c.Id, SubnetSize: int(c.SubnetSize), DataPathPort: int(c.DataPathPort), Encrypt: c.Encrypt, Mesh: c.GetMesh()}
+	for _, p := range c.AddressPools {
+		pfx, err := netip.ParsePrefix(p)
+		if err != nil {
+			return out, fmt.Errorf("address pool in the manager's answer: %w", err)
+		}
+		out.Pools = append(out.Pools, pfx)
+	}
+	return out, nil
+}
+
+// Addrs returns the control addresses of managers.
+func Addrs(managers []*shoalv1.NodeInfo) (out []string) {
+	for _, n := range managers {
+		out = append(out, net.JoinHostPort(n.Addr, strconv.Itoa(int(n.ControlPort))))
+	}
+	return out
+}
+
+// Clients returns a client for each address.
+func Clients(client connect.HTTPClient, addrs []string) (out []shoalv1connect.ControlClient) {
+	for _, addr := range addrs {
+		out = append(out, shoalv1connect.NewControlClient(client, "http://"+addr))
+	}
+	return out
+}
+
+// Explain says what to do about a call to join at remote that has failed.
+func Explain(remote string, err error) error {
+	var wrong *peer.WrongClusterError
+	var handshake *peer.HandshakeError
+	switch {
+	case errors.As(err, &wrong):
+		return connect.NewError(connect.CodePermissionDenied, wrong)
+	case errors.As(err, &handshake):
+		return connect.NewError(connect.CodeFailedPrecondition,
+			fmt.Errorf("%s responds, but isn't a manager of a cluster: %w", remote, handshake.Err))
+	case connect.CodeOf(err) == connect.CodeUnavailable:
+		_, port, _ := net.SplitHostPort(remote)
+		return connect.NewError(connect.CodeUnavailable,
+			fmt.Errorf("no manager answers at %s: check the address, and that port %s/tcp is open to this node: %w", remote, port, err))
+	}
+	return err
+}

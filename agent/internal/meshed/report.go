@@ -1,0 +1,160 @@
+package meshed
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/mesh"
+	"github.com/shoalnet/shoal/internal/waytext"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// How many ways a node reports, in a small and in a large cluster, and how many doctor lists.
+const (
+	reportedWays = 64
+	reportedFew  = 12
+	listedWays   = 16
+)
+
+var kinds = map[mesh.Kind]string{
+	mesh.LAN: waytext.LAN, mesh.Direct: waytext.Direct, mesh.TCP: waytext.TCP, mesh.Relayed: waytext.Relayed,
+	mesh.RelayedTCP: waytext.RelayedTCP, mesh.None: waytext.None,
+}
+
+// why explains a way that isn't direct.
+func why(r mesh.Reason, here, there string) string {
+	switch r {
+	case mesh.NoReason:
+		return ""
+	case mesh.Searching:
+		return "still looking for a direct way"
+	case mesh.NoUDPHere, mesh.NoUDPThere:
+		return "UDP is blocked at " + map[bool]string{true: here, false: there}[r == mesh.NoUDPHere]
+	case mesh.NewPortsHere, mesh.NewPortsThere:
+		return "the NAT of " + map[bool]string{true: here, false: there}[r == mesh.NewPortsHere] + " changes ports"
+	case mesh.SameNAT:
+		return "they share a NAT without hairpin, and their LAN doesn't connect them"
+	case mesh.NoRelay:
+		return here + " reaches no relay"
+	}
+	return "no answer by UDP from " + there
+}
+
+// ways returns the first ways to the nodes that run, the worst first.
+func (n *Node) ways(most int) (out []*shoalv1.Way) {
+	n.mu.Lock()
+	ways := n.report.Ways
+	n.mu.Unlock()
+	if len(ways) == 0 {
+		return nil
+	}
+	nodes, self := n.roster().Nodes, n.cfg.Self.Get().Name
+	find := func(number int) *spec.Node {
+		for i := range nodes {
+			if nodes[i].Number == number {
+				return &nodes[i]
+			}
+		}
+		return nil
+	}
+	for _, w := range ways {
+		if len(out) == most {
+			break
+		}
+		other := find(w.Number)
+		if other == nil || w.Kind == mesh.None && other.Status != spec.NodeReady {
+			continue
+		}
+		way := &shoalv1.Way{Node: other.Name, Kind: kinds[w.Kind], RttUs: w.RTT.Microseconds(), Mtu: int32(w.MTU),
+			Why: why(w.Why, self, other.Name)}
+		if via := find(w.Via); via != nil {
+			way.Via = via.Name
+		}
+		if w.Addr.IsValid() {
+			way.Addr = w.Addr.String()
+		}
+		out = append(out, way)
+	}
+	return out
+}
+
+// state returns the last report of the process, and what keeps the mesh from working.
+func (n *Node) state() (r mesh.Report, fault, waits string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if fault = n.report.Fault; n.fault != nil {
+		fault = n.fault.Error()
+	}
+	return n.report, fault, n.waits
+}
+
+// Report adds the node's part in the mesh to a report.
+func (n *Node) Report(req *shoalv1.ReportRequest) {
+	if !n.on() {
+		return
+	}
+	most := reportedWays
+	if n.cfg.Assignment().IsLarge() {
+		most = reportedFew
+	}
+	_, fault, waits := n.state()
+	req.Mesh, req.Ways, req.MeshWaits = api.MeshNode(n.Describe()), n.ways(most), cmp.Or(fault, waits)
+}
+
+// Text describes how the node takes part in the mesh. It is empty in a cluster without one.
+func (n *Node) Text() string {
+	if !n.on() {
+		return ""
+	}
+	r, fault, _ := n.state()
+	if fault != "" {
+		return fault
+	}
+	kind, role := "wireguard-go", "not reachable from outside"
+	if r.Kernel {
+		kind = "WireGuard of the kernel"
+	}
+	if self := n.Describe(); self != nil && self.Relay && len(self.Endpoints) > 0 {
+		role = "a relay at " + self.Endpoints[0].String()
+	}
+	return fmt.Sprintf("%s, MTU %d, %s", kind, r.MTU, role)
+}
+
+// Check shows the node's ways, and names the nodes that it has none to.
+func (n *Node) Check(_ context.Context, node *doctor.Node, r *doctor.Report) {
+	if !n.on() {
+		return
+	}
+	_, fault, waits := n.state()
+	switch {
+	case fault != "":
+		r.Add("mesh", doctor.Error(fault, "the agent retries; its log has more"))
+		return
+	case !node.Self.InMesh():
+		r.Add("mesh", doctor.Warn("this node isn't in the mesh yet: "+cmp.Or(waits, "it waits for its turn"),
+			"'shoal cluster update --mesh' on a manager shows what the cluster waits for"))
+	default:
+		r.Add("mesh", doctor.OK(n.Text()))
+	}
+	n.mu.Lock()
+	searching := slices.ContainsFunc(n.report.Ways, func(w mesh.Way) bool { return w.Kind == mesh.None && w.Why == mesh.Searching })
+	n.mu.Unlock()
+	var lost []string
+	for i, w := range n.ways(reportedWays) {
+		if w.GetKind() == waytext.None && !searching {
+			lost = append(lost, w.GetNode()+" ("+w.GetWhy()+")")
+		} else if i < listedWays {
+			r.Add("mesh", doctor.OK("to "+w.GetNode()+": "+waytext.Long(w)))
+		}
+	}
+	if len(lost) > 0 {
+		r.Add("mesh", doctor.Error("no way to "+spec.Few(lost), fmt.Sprintf(
+			"check that these nodes run, and that a relay has ports %[1]d/udp and %[1]d/tcp open: 'shoal node ls -o wide' lists the relays",
+			node.Self.ControlPort)))
+	}
+}

@@ -1,0 +1,188 @@
+// Package udp has the mesh's UDP sockets. They pass many packets in one system call (UDP_SEGMENT and UDP_GRO of udp(7)),
+// never fragment, and know the local address of each packet.
+package udp
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	bufferSize = 7 << 20 // bytes in each direction, as wireguard-go has
+	// MaxBatch and MaxSegments are the kernel's limits of one call: bytes, and packets.
+	MaxBatch    = 65000
+	MaxSegments = 64
+)
+
+// Flow is the two ends of packets.
+type Flow struct {
+	Remote netip.AddrPort
+	Local  netip.Addr // invalid: the route's
+}
+
+// Socket is one of an IP version. Only one goroutine may call Next.
+type Socket struct {
+	conn  *net.UDPConn
+	raw   syscall.RawConn
+	v6    bool
+	noGSO atomic.Bool
+
+	buf, oob []byte
+	rest     []byte // of the last call's packets
+	size     int    // of each of those
+	from     Flow
+}
+
+// Listen opens a socket on all addresses of an IP version. With gro, the kernel may join the packets of a flow.
+func Listen(port uint16, v6, gro bool) (*Socket, error) {
+	network, level := "udp4", unix.IPPROTO_IP
+	options := map[int]int{unix.IP_PKTINFO: 1, unix.IP_MTU_DISCOVER: unix.IP_PMTUDISC_PROBE}
+	if v6 {
+		network, level = "udp6", unix.IPPROTO_IPV6
+		options = map[int]int{unix.IPV6_RECVPKTINFO: 1, unix.IPV6_MTU_DISCOVER: unix.IPV6_PMTUDISC_PROBE, unix.IPV6_DONTFRAG: 1}
+	}
+	conn, err := net.ListenUDP(network, &net.UDPAddr{Port: int(port)})
+	if err != nil {
+		return nil, err
+	}
+	s := &Socket{conn: conn, v6: v6, buf: make([]byte, 1<<16), oob: make([]byte, 128)}
+	var failed error
+	if s.raw, err = conn.SyscallConn(); err == nil {
+		err = s.raw.Control(func(fd uintptr) {
+			for option, value := range options {
+				failed = errors.Join(failed, unix.SetsockoptInt(int(fd), level, option, value))
+			}
+			// The rest only adds speed.
+			for _, option := range []int{unix.SO_RCVBUF, unix.SO_SNDBUF, unix.SO_RCVBUFFORCE, unix.SO_SNDBUFFORCE} {
+				_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, option, bufferSize)
+			}
+			if gro {
+				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_UDP, unix.UDP_GRO, 1)
+			}
+		})
+	}
+	if err = errors.Join(err, failed); err != nil {
+		return nil, errors.Join(fmt.Errorf("set the options of UDP port %d: %w", port, err), conn.Close())
+	}
+	return s, nil
+}
+
+// Close ends a waiting Next with net.ErrClosed.
+func (s *Socket) Close() error { return s.conn.Close() }
+
+// Next returns the next packet, which is valid until the next call. Without wait it returns nil if none has arrived.
+func (s *Socket) Next(wait bool) ([]byte, Flow, error) {
+	for len(s.rest) == 0 {
+		var n, oobn int
+		var from unix.Sockaddr
+		var failed error
+		err := s.raw.Read(func(fd uintptr) bool {
+			n, oobn, _, from, failed = unix.Recvmsg(int(fd), s.buf, s.oob, 0)
+			return !wait || !errors.Is(failed, unix.EAGAIN)
+		})
+		if err != nil || failed != nil && !wait {
+			return nil, Flow{}, err
+		}
+		if failed == nil {
+			s.rest, s.size, s.from = s.buf[:n], n, Flow{Remote: addrOf(from)}
+			s.readControl(s.oob[:oobn])
+		}
+	}
+	packet := s.rest[:min(s.size, len(s.rest))]
+	s.rest = s.rest[len(packet):]
+	return packet, s.from, nil
+}
+
+// Buffered reports whether Next has a packet that needs no system call.
+func (s *Socket) Buffered() bool { return len(s.rest) > 0 }
+
+func addrOf(sa unix.Sockaddr) netip.AddrPort {
+	switch sa := sa.(type) {
+	case *unix.SockaddrInet4:
+		return netip.AddrPortFrom(netip.AddrFrom4(sa.Addr), uint16(sa.Port))
+	case *unix.SockaddrInet6:
+		return netip.AddrPortFrom(netip.AddrFrom16(sa.Addr), uint16(sa.Port))
+	}
+	return netip.AddrPort{}
+}
+
+func (s *Socket) readControl(oob []byte) {
+	for len(oob) >= unix.SizeofCmsghdr {
+		h, data, rest, err := unix.ParseOneSocketControlMessage(oob)
+		switch oob = rest; {
+		case err != nil:
+			return
+		case h.Level == unix.IPPROTO_IP && h.Type == unix.IP_PKTINFO && len(data) >= unix.SizeofInet4Pktinfo:
+			s.from.Local = netip.AddrFrom4([4]byte(data[8:12]))
+		case h.Level == unix.IPPROTO_IPV6 && h.Type == unix.IPV6_PKTINFO && len(data) >= unix.SizeofInet6Pktinfo:
+			s.from.Local = netip.AddrFrom16([16]byte(data[:16]))
+		case h.Level == unix.IPPROTO_UDP && h.Type == unix.UDP_GRO && len(data) >= 4:
+			s.size = max(int(binary.NativeEndian.Uint32(data)), 1)
+		}
+	}
+}
+
+// Send sends packets of one size, of which the last may be shorter. A TTL of 0 is the usual one. Packets that the
+// kernel refuses are lost, like those that the network drops.
+func (s *Socket) Send(to Flow, packets []byte, size, ttl int) {
+	if len(packets) > size && !s.noGSO.Load() {
+		err := s.send(to, packets, size, ttl)
+		if errors.Is(err, unix.EIO) { // the device can't compute checksums
+			s.noGSO.Store(true)
+		} else if !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.EMSGSIZE) {
+			return
+		}
+	}
+	for ; len(packets) > 0; packets = packets[min(size, len(packets)):] {
+		_ = s.send(to, packets[:min(size, len(packets))], size, ttl)
+	}
+}
+
+func (s *Socket) send(to Flow, packets []byte, size, ttl int) (failed error) {
+	var room [16]uint64 // aligned for the headers
+	oob := unsafe.Slice((*byte)(unsafe.Pointer(&room)), unsafe.Sizeof(room))[:0]
+	var sa unix.Sockaddr
+	level, ttlOption := unix.IPPROTO_IP, unix.IP_TTL
+	if s.v6 {
+		level, ttlOption = unix.IPPROTO_IPV6, unix.IPV6_HOPLIMIT
+		sa = &unix.SockaddrInet6{Addr: to.Remote.Addr().As16(), Port: int(to.Remote.Port())}
+	} else {
+		sa = &unix.SockaddrInet4{Addr: to.Remote.Addr().As4(), Port: int(to.Remote.Port())}
+	}
+	var data []byte
+	switch {
+	case to.Local.Is6() && s.v6:
+		oob, data = appendControl(oob, level, unix.IPV6_PKTINFO, unix.SizeofInet6Pktinfo)
+		*(*[16]byte)(data) = to.Local.As16()
+	case to.Local.Is4() && !s.v6:
+		oob, data = appendControl(oob, level, unix.IP_PKTINFO, unix.SizeofInet4Pktinfo)
+		*(*[4]byte)(data[4:]) = to.Local.As4()
+	}
+	if ttl > 0 {
+		oob, data = appendControl(oob, level, ttlOption, 4)
+		binary.NativeEndian.PutUint32(data, uint32(ttl))
+	}
+	if len(packets) > size {
+		oob, data = appendControl(oob, unix.IPPROTO_UDP, unix.UDP_SEGMENT, 2)
+		binary.NativeEndian.PutUint16(data, uint16(size))
+	}
+	err := s.raw.Control(func(fd uintptr) { failed = unix.Sendmsg(int(fd), packets, oob, sa, 0) })
+	return errors.Join(err, failed)
+}
+
+// appendControl adds a control message (cmsg(3)), and returns its data to fill in.
+func appendControl(oob []byte, level, kind, size int) (all, data []byte) {
+	all = oob[:len(oob)+unix.CmsgSpace(size)]
+	h := (*unix.Cmsghdr)(unsafe.Pointer(&all[len(oob)]))
+	h.Level, h.Type = int32(level), int32(kind)
+	h.SetLen(unix.CmsgLen(size))
+	return all, all[len(oob)+unix.CmsgLen(0):][:size]
+}

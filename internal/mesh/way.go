@@ -1,0 +1,119 @@
+package mesh
+
+import (
+	"net/netip"
+	"time"
+)
+
+const (
+	// A way has failed when so many pings in a row got no answer, over at least failTime.
+	failMisses = 3
+	failTime   = 600 * time.Millisecond
+	// proof is how many pings in a row a way must have answered before it replaces one that works.
+	proof = 3
+	// fresh is how long an answer recommends a way that isn't in use.
+	fresh = 2 * time.Second
+	// forgetAfter is how long an unused way is remembered.
+	forgetAfter = 30 * time.Second
+	maxWays     = 32 // of a pair
+)
+
+// wayKey has one of its fields set.
+type wayKey struct {
+	addr netip.AddrPort
+	link Link
+	via  *pair
+}
+
+// way is one possibility to reach a node.
+type way struct {
+	wayKey
+	local netip.Addr // at which the other end reaches this node
+	lan   bool
+	tcp   bool // a relay has a link on one of its sides
+	wide  bool // the other end's longest packets fit
+	size  sizer
+
+	rtt      time.Duration // smoothed
+	asked    time.Time     // the last ping
+	answered time.Time
+	heard    time.Time // any note
+	waiting  bool      // the last ping has neither an answer nor timed out
+	silent   time.Time // the first of the pings without an answer
+	misses   int
+	streak   int // answers since the last miss
+	failed   bool
+}
+
+// Kind is a kind of way. Better ones are smaller.
+type Kind int
+
+// Kinds of ways.
+const (
+	LAN Kind = iota
+	Direct
+	TCP
+	Relayed
+	RelayedTCP
+	None
+)
+
+func (w *way) kind() Kind {
+	switch {
+	case w.via != nil && w.tcp:
+		return RelayedTCP
+	case w.via != nil:
+		return Relayed
+	case w.link != nil:
+		return TCP
+	case w.lan:
+		return LAN
+	}
+	return Direct
+}
+
+// works accepts a nil receiver.
+func (w *way) works() bool { return w != nil && !w.answered.IsZero() && !w.failed }
+
+// patience is how long an answer may take.
+func (w *way) patience() time.Duration {
+	if w.rtt == 0 {
+		return 500 * time.Millisecond
+	}
+	return min(2*w.rtt+100*time.Millisecond, 2*time.Second)
+}
+
+// expire counts a ping that has timed out.
+func (w *way) expire(now time.Time) {
+	if !w.waiting || now.Sub(w.asked) < w.patience() {
+		return
+	}
+	if w.misses == 0 {
+		w.silent = w.asked
+	}
+	w.waiting, w.streak = false, 0
+	if w.misses++; w.misses >= failMisses && now.Sub(w.silent) >= failTime {
+		w.failed = true
+	}
+}
+
+func (w *way) answer(rtt time.Duration, now time.Time) {
+	if w.rtt == 0 || now.Sub(w.answered) > forgetAfter {
+		w.rtt = max(rtt, time.Microsecond)
+	} else {
+		w.rtt += (rtt - w.rtt) / 4
+	}
+	if now.Sub(w.answered) > fresh {
+		w.streak = 0
+	}
+	w.answered, w.waiting, w.misses, w.failed = now, false, 0, false
+	w.streak++
+}
+
+// beats reports whether a way is worth a change from another.
+func (w *way) beats(o *way) bool {
+	if w.kind() != o.kind() {
+		return w.kind() < o.kind()
+	}
+	return w.rtt+10*time.Millisecond < o.rtt*2/3
+}

@@ -1,0 +1,53 @@
+package spec
+
+import (
+	"bytes"
+	"fmt"
+	"net/netip"
+	"slices"
+)
+
+// LevelMesh is the feature level of the mesh.
+const LevelMesh = 20
+
+// MaxMeshEndpoints is how many addresses a node of the mesh can announce.
+const MaxMeshEndpoints = 8
+
+// MeshNode tells other nodes how to reach one through the mesh. Its values are never changed.
+type MeshNode struct {
+	Key []byte `json:"key,omitempty" level:"20"` // public, of WireGuard
+	// Endpoints are the machine's addresses with the mesh's port, the advertised one first.
+	Endpoints []netip.AddrPort `json:"endpoints,omitempty" level:"20"`
+	// Relay is set if other nodes can probably reach it there, so that it can pass packets on.
+	Relay bool `json:"relay,omitempty" level:"20"`
+}
+
+// Same compares two nodes, which may be nil.
+func (m *MeshNode) Same(o *MeshNode) bool {
+	if m == nil || o == nil {
+		return m == o
+	}
+	return bytes.Equal(m.Key, o.Key) && slices.Equal(m.Endpoints, o.Endpoints) && m.Relay == o.Relay
+}
+
+// Validate reports what is wrong with what a node announces.
+func (m *MeshNode) Validate() error {
+	if len(m.Key) != EncryptionKeySize || bytes.Equal(m.Key, make([]byte, EncryptionKeySize)) {
+		return fmt.Errorf("the key for the mesh is invalid: want %d bytes", EncryptionKeySize)
+	}
+	if len(m.Endpoints) > MaxMeshEndpoints {
+		return fmt.Errorf("%d addresses for the mesh: the maximum is %d", len(m.Endpoints), MaxMeshEndpoints)
+	}
+	return nil
+}
+
+// MeshAddr returns a node's address in the mesh, by its number.
+func MeshAddr(number int) netip.Addr { return addToV4(MeshPrefix.Addr(), uint32(number)) }
+
+// sharedRange is for the customers of carriers' NATs (RFC 6598). Some VPNs use it, too.
+var sharedRange = netip.MustParsePrefix("100.64.0.0/10")
+
+// PublicAddr reports whether an address can be reached from the Internet.
+func PublicAddr(a netip.Addr) bool {
+	return a.IsGlobalUnicast() && !a.IsPrivate() && !sharedRange.Contains(a) && !InMesh(a)
+}
