@@ -29,7 +29,7 @@ func (e *Engine) ping(p *pair, w *way, flags noteFlags, now time.Time) {
 	if !w.waiting {
 		w.asked, w.waiting = now, true
 	}
-	e.sendNote(p, w, note{flags: flags, id: p.expect(w, 0, now)}, 0, now)
+	e.sendNote(p, w, note{flags: flags, id: p.expect(w, 0, now), seen: w.addr}, 0, now)
 }
 
 // expect returns the ID of a new ping.
@@ -120,7 +120,7 @@ func (e *Engine) hearPing(p *pair, w *way, n note, from Place, now time.Time) {
 	}
 	usual := w.local
 	w.local = from.Local // the answer leaves from the address that was asked
-	e.sendNote(p, w, note{flags: isAnswer | n.flags&isCall, id: n.id, seen: w.addr}, 0, now)
+	e.sendNote(p, w, note{flags: isAnswer | n.flags&isCall | noNAT.when(n.seen.Addr() == from.Local), id: n.id, seen: w.addr}, 0, now)
 	w.local = usual
 	moved := n.flags&inUse != 0 && p.theirs != w
 	if moved {
@@ -148,7 +148,7 @@ func (e *Engine) hearAnswer(p *pair, w *way, n note, from Place, now time.Time) 
 		return
 	}
 	p.pings = slices.Delete(p.pings, i, i+1)
-	p.traits, w.wide = n.flags&(lacksUDP|newPorts), n.flags&isWide != 0
+	p.traits, w.wide = n.flags&(lacksUDP|newPorts|otherPort), n.flags&isWide != 0
 	if x.size > 0 {
 		was := e.isWide(w)
 		if w.size.arrived(x.size); e.isWide(w) != was {
@@ -162,7 +162,8 @@ func (e *Engine) hearAnswer(p *pair, w *way, n note, from Place, now time.Time) 
 	}
 	if w.addr.IsValid() {
 		w.local = from.Local
-		w.lan = e.isOwn(n.seen.Addr()) && slices.ContainsFunc(e.own, func(o netip.Prefix) bool { return o.Contains(w.addr.Addr()) })
+		w.lan = n.flags&noNAT != 0 && e.isOwn(n.seen.Addr()) &&
+			slices.ContainsFunc(e.own, func(o netip.Prefix) bool { return o.Contains(w.addr.Addr()) })
 		e.sighted(p, w, n.seen, now)
 	}
 	if n.flags&isCall != 0 {
@@ -222,6 +223,10 @@ func (e *Engine) traits(now time.Time) noteFlags {
 			udp, tcp = udp || p.current.link == nil, tcp || p.current.link != nil
 		}
 	}
-	renumbered := slices.ContainsFunc(e.sightings(now), func(a netip.AddrPort) bool { return a.Port() != e.self.Port })
-	return lacksUDP.when(tcp && !udp) | newPorts.when(renumbered)
+	flags, seen := lacksUDP.when(tcp && !udp), e.sightings(now)
+	for i, a := range seen {
+		again := slices.ContainsFunc(seen[:i], func(b netip.AddrPort) bool { return a.Addr() == b.Addr() })
+		flags |= otherPort.when(a.Port() != e.self.Port) | newPorts.when(again)
+	}
+	return flags
 }

@@ -92,9 +92,9 @@ func (e *Engine) describe(p *pair, now time.Time) Way {
 		out.Why = NoUDPThere
 	case e.shareNAT(p, now):
 		out.Why = SameNAT
-	case own&newPorts != 0:
+	case own&newPorts != 0, own&otherPort != 0 && p.traits&newPorts == 0:
 		out.Why = NewPortsHere
-	case p.traits&newPorts != 0:
+	case p.traits&(newPorts|otherPort) != 0:
 		out.Why = NewPortsThere
 	case p.search.round <= tcpRound:
 		out.Why = Searching

@@ -57,15 +57,17 @@ func readHeader(b []byte) (header, bool) {
 type noteFlags uint16
 
 const (
-	isAnswer noteFlags = 1 << iota
-	isCall             // it has the sender's addresses
-	inUse              // the sender's packets take this way
-	isWide             // this way carries the sender's longest packets
-	isHome             // the receiver is one of the sender's homes
-	hasData            // the sender has just sent data, so it has a session
-	isStuck            // the sender's handshakes get no response
-	lacksUDP           // the sender reaches its homes only by TCP
-	newPorts           // the sender's NAT changes ports
+	isAnswer  noteFlags = 1 << iota
+	isCall              // it has the sender's addresses
+	inUse               // the sender's packets take this way
+	isWide              // this way carries the sender's longest packets
+	isHome              // the receiver is one of the sender's homes
+	hasData             // the sender has just sent data, so it has a session
+	isStuck             // the sender's handshakes get no response
+	lacksUDP            // the sender reaches its homes only by TCP
+	newPorts            // the sender's NAT has a port for each destination
+	otherPort           // the sender's NAT has given it another port, maybe the same for all
+	noNAT               // the ping has come to the address that it was sent to
 )
 
 func (f noteFlags) when(set bool) noteFlags {
@@ -79,7 +81,7 @@ func (f noteFlags) when(set bool) noteFlags {
 type note struct {
 	flags noteFlags
 	id    uint64         // random; the answer repeats it
-	seen  netip.AddrPort // of an answer: where the ping came from
+	seen  netip.AddrPort // the receiver's address, as the sender knows it
 	addrs []netip.AddrPort
 }
 

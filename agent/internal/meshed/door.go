@@ -26,6 +26,9 @@ const (
 	maxGuests       = 2048
 	guestsPerSource = 64
 
+	// segmentSize, in bytes, gets both directions of a connection through narrow paths that drop ICMP.
+	segmentSize = 1220
+
 	tlsHeader  = 5 // bytes of a record; the last two have its length
 	maxRecord  = 16 << 10
 	acceptRest = 50 * time.Millisecond
@@ -50,9 +53,12 @@ type door struct {
 }
 
 // Door returns the listener that the node's own servers accept from. Closing it closes ln.
-func (n *Node) Door(ln net.Listener) net.Listener {
+func (n *Node) Door(ln *net.TCPListener) net.Listener {
 	if id := n.cfg.Self.Get(); !id.InMesh() {
 		return ln
+	}
+	if raw, err := ln.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, segmentSize) })
 	}
 	d := &door{Listener: ln, n: n, conns: make(chan net.Conn), guests: map[netip.Addr]int{}}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
