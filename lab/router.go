@@ -162,8 +162,8 @@ func (l *Lab) movePublic(r *Router, to netip.Addr) error {
 // rules returns a script that replaces the router's rules in one transaction.
 func (r *Router) rules() string {
 	var input, forward, output, nat, frames string
-	if r.Loss > 0 {
-		forward += fmt.Sprintf("numgen random mod 1000001 < %d drop\n", int(r.Loss/100*1000001))
+	if n := int(r.Loss * 10_000); n > 0 {
+		forward += fmt.Sprintf("numgen random mod 1000000 <= %d drop\n", n-1)
 	}
 	if r.NoUDP {
 		forward += "meta l4proto udp drop\n"

@@ -229,6 +229,8 @@ func TestUplinkDelayAndLoss(t *testing.T) {
 	if arrived < 100 || arrived > 180 { // six standard deviations
 		t.Errorf("%d of 200 datagrams arrived with 30 %% loss", arrived)
 	}
+	must(t, l.ChangeSite(t.Context(), "far", func(s *Site) { s.Loss = 100 }))
+	far.misses(t, server.addr, server, "with 100 % loss")
 	if err := l.ChangeSite(t.Context(), "far", func(s *Site) { s.NAT = NATOpen }); err == nil {
 		t.Error("the NAT of a running site changed")
 	}
