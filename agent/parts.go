@@ -154,7 +154,7 @@ func (m *member) buildNetwork(id identity.Identity) {
 	}
 	m.addresses = holder.New(holder.Config{
 		Machine: m.cfg.Addresses, Node: id.NodeID, Assignment: m.assigned.Get, Notes: m.g, Plane: m.data,
-		Present: paths.Present, Proxy: m.proxy.Serving, Changed: m.reports.Wake, Log: m.log,
+		Present: paths.Present, Far: m.g.Distances().Far, Proxy: m.proxy.Serving, Changed: m.reports.Wake, Log: m.log,
 	})
 	m.encryption = encryption.New(encryption.Config{
 		EncryptionPort: m.cfg.EncryptionPort, WireGuard: m.cfg.WireGuard, WireGuardInstalled: m.cfg.WireGuardInstalled,
@@ -179,7 +179,7 @@ func (m *member) buildTasks(id identity.Identity) {
 		Probed: m.paths.Probed, Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: m.cfg.examiner(),
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup,
-		AwaitRequests: m.open.Wait, Checkpoint: m.cache.Save,
+		AwaitRequests: m.open.Wait, Checkpoint: m.cache.Save, Farthest: m.g.Distances().Farthest,
 		FrozenDir:      filepath.Join(m.cfg.DataDir, "frozen"),
 		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Leases: m.writers, Journal: m.journal, Log: m.log,
 	})

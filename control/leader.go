@@ -270,7 +270,7 @@ func (m *Manager) monitor(ctx context.Context, since time.Time) {
 		m.mu.Lock()
 		seen := silentSince(m.lastSeen, since)
 		since = time.Now()
-		live, tuning := m.cfg.Liveness(), m.cfg.Tuning
+		live, tuning := m.cfg.Liveness(), m.cfg.Tuning.among(nodes)
 		if large {
 			tuning.DownAfter += (ReportPace(len(nodes)) - ReportPace(0)) * tuning.Alive
 			silent := func(id string) bool { return since.Sub(seen(id)) > tuning.DownAfter }

@@ -67,14 +67,14 @@ func (ms *machines) start(ctx context.Context, addr netip.AddrPort, present func
 	l := &look{}
 	ctx, l.stop = context.WithCancel(ctx)
 	ms.wg.Go(func() {
-		rest := lookMisses * lookInterval
+		rest, limit := lookMisses*lookInterval, lookTime(addr.Addr())
 		for wait := time.Duration(0); sleep.For(ctx, wait); {
 			began := time.Now()
-			try, cancel := context.WithTimeout(ctx, lookInterval)
+			try, cancel := context.WithTimeout(ctx, limit)
 			there := present(try, addr)
 			cancel()
 			l.there.Store(there)
-			switch wait = lookInterval - time.Since(began); {
+			switch wait = limit - time.Since(began); {
 			case there:
 				l.misses.Store(0)
 				wait, rest = rest, min(2*rest, lookRest)

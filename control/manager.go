@@ -207,8 +207,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m.trans.dialer.moved = cfg.Moved
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(cfg.Node.ID)
-	rc.HeartbeatTimeout, rc.ElectionTimeout = cfg.Tuning.Heartbeat, cfg.Tuning.Election
-	rc.LeaderLeaseTimeout = cfg.Tuning.Heartbeat * 2 / 3
+	rc.HeartbeatTimeout, rc.ElectionTimeout, rc.LeaderLeaseTimeout = cfg.Tuning.raftTimers(cfg.Node.Addr)
 	// How late followers learn, with nothing else to be told, that an entry is
 	// committed. Only the leader answers anybody, and an entry of its own tells a
 	// follower of all before it; each of these messages is paid for by every follower,
@@ -257,7 +256,8 @@ func (m *Manager) admit(c peer.Caller, cmd any) error {
 	if len(servers) == 0 || slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) == c.ID }) {
 		return nil
 	}
-	alone := m.raft.State() != raft.Leader && time.Since(m.raft.LastContact()) > m.cfg.Tuning.Heartbeat
+	heartbeat, _, _ := m.cfg.Tuning.raftTimers(m.cfg.Node.Addr)
+	alone := m.raft.State() != raft.Leader && time.Since(m.raft.LastContact()) > heartbeat
 	_, leader := m.raft.LeaderWithID()
 	switch cmd.(type) {
 	case *raft.AppendEntriesRequest, *raft.InstallSnapshotRequest:

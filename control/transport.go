@@ -184,6 +184,7 @@ func (t *transport) take(c *peer.Conn) {
 		t.inbound[caller.ID] = in
 		t.wg.Go(in.pass)
 	}
+	c.FitMesh()
 	cc := &countedConn{c, in}
 	in.conns[cc] = struct{}{}
 	t.mu.Unlock()

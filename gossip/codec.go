@@ -56,13 +56,15 @@ const (
 	msgShare                         // body: delta, cover
 	msgStatus                        // body: status
 	msgSilent                        // body: ID of a node that doesn't answer the sender
+	msgEcho                          // body: id
+	msgEchoReply                     // body: id
 )
 
 func (t msgType) String() string {
-	if t < msgDelta || t > msgSilent {
+	if t < msgDelta || t > msgEchoReply {
 		return fmt.Sprintf("type(%d)", byte(t))
 	}
-	return [...]string{"delta", "digest", "digest sum", "digest reply", "fetch", "fetch reply", "barrier", "barrier ack", "state", "have", "metadata", "share", "status", "silent node"}[t-1]
+	return [...]string{"delta", "digest", "digest sum", "digest reply", "fetch", "fetch reply", "barrier", "barrier ack", "state", "have", "metadata", "share", "status", "silent node", "echo", "echo reply"}[t-1]
 }
 
 // Bounds of decoded values.
@@ -591,7 +593,7 @@ func decode(b []byte) (*message, error) {
 		m.status = r.status()
 	case msgSilent:
 		m.node = r.id()
-	case msgDigest, msgDigestSum, msgDigestRep, msgFetch, msgFetchReply, msgBarrier, msgBarrierAck:
+	case msgDigest, msgDigestSum, msgDigestRep, msgFetch, msgFetchReply, msgBarrier, msgBarrierAck, msgEcho, msgEchoReply:
 		m.id = r.uvarint()
 	default:
 		r.fail(errForeign)

@@ -150,7 +150,7 @@ func (t Tuning) withDefaults() Tuning {
 	def(&t.SuspicionMaxMult, 2)
 	def(&t.GossipInterval, 100*time.Millisecond)
 	def(&t.PushPullInterval, 15*time.Second)
-	def(&t.PingInterval, 250*time.Millisecond)
+	def(&t.PingInterval, pingInterval)
 	def(&t.SuspectAfter, 2)
 	def(&t.AccuseAfter, 4)
 	def(&t.DirectPeers, 64)
@@ -166,6 +166,9 @@ func (t Tuning) withDefaults() Tuning {
 	def(&t.UDPSize, 1400)
 	return t
 }
+
+// pingInterval is the default of Tuning.PingInterval.
+const pingInterval = 250 * time.Millisecond
 
 // Fixed bounds.
 const (

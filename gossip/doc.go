@@ -60,6 +60,8 @@
 // still answers our own pings it is held suspect and its endpoints stay: never
 // empty a VIP on gossip alone while the node behind it answers.
 //
+// In the mesh these times follow each pair's distance (echo.go).
+//
 // memberlist forgets the dead after a while and never calls them again, so
 // partitions would stay for ever; and a node declared left or dead can't tell
 // from its own side. Two things mend this: a durable list of peer addresses,

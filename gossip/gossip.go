@@ -368,6 +368,7 @@ func (g *Gossip) memberlistConfig(tr memberlist.Transport) *memberlist.Config {
 	// LZW costs more time than it saves bytes on messages of this size, and the
 	// wall refuses it.
 	c.EnableCompression = false
+	g.Distances().tuneMemberlist(c)
 	d := &delegate{g}
 	c.Delegate, c.Events = d, d
 	return c

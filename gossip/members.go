@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/shoalnet/shoal/internal/distance"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -39,6 +40,10 @@ type member struct {
 	pinging   bool
 	since     time.Time // of the last change of up or left
 	path      path      // as it last said
+
+	// Only where the mesh is between the two nodes:
+	gauge  distance.Gauge
+	echoes []echo // since the last answer
 }
 
 func (m *member) reachable() bool {
@@ -157,6 +162,9 @@ func (g *Gossip) memberUp(n *memberlist.Node, join bool) {
 	if join {
 		// Only the node itself can come back from having left.
 		m.left, m.fails, m.suspect, m.answers, m.since = false, 0, false, false, time.Now()
+		for i := range m.echoes {
+			m.echoes[i].missed = true // their silence is over
+		}
 		if r := g.recs[n.Name]; r != nil && r.left && !before.up {
 			r.leftAt = time.Time{}
 		}
@@ -204,7 +212,9 @@ func (g *Gossip) memberDown(id string) {
 		return
 	}
 	m.up, m.since = false, time.Now()
-	m.holding = !m.suspect && !m.left && !m.forgotten && m.assigned
+	meshed := g.Distances().meshed(m)
+	mending := meshed && m.fails < g.Distances().limits(m).dead // its way may be under repair
+	m.holding = (!m.suspect || mending) && !m.left && !m.forgotten && m.assigned
 	if !m.holding && !m.left && !m.forgotten && m.assigned {
 		g.orphan(id, m)
 	}
@@ -219,7 +229,7 @@ func (g *Gossip) memberDown(id string) {
 	g.bump()
 	g.mu.Unlock()
 	switch {
-	case left, asked:
+	case left, asked, holding && meshed:
 	case holding:
 		g.stats.held.Add(1)
 		g.log.Warn("node was declared dead but still answers our pings; treating it as suspect", "node", id)
@@ -232,7 +242,7 @@ func (g *Gossip) memberDown(id string) {
 // orphan holds a node for suspect, whose agent is away, for as long as its machine is
 // there. Under mu.
 func (g *Gossip) orphan(id string, m *member) {
-	m.orphaned, m.until = g.look(id, m) && m.unseen < g.tune.LookMisses, time.Now().Add(g.tune.OrphanAge)
+	m.orphaned, m.until = g.look(id, m) && m.unseen < g.tune.LookMisses, time.Now().Add(g.Distances().orphanAge(m))
 }
 
 // look sees to it that somebody looks whether the machine of a suspected node is there.
@@ -255,10 +265,10 @@ func (g *Gossip) look(id string, m *member) bool {
 func (g *Gossip) lookLoop(ctx context.Context, id string, m *member) {
 	for told := false; ; {
 		g.mu.Lock()
-		addr := m.addr
+		addr, lookTime := m.addr, g.Distances().lookTime(m)
 		g.mu.Unlock()
 		start := time.Now()
-		dctx, cancel := context.WithTimeout(ctx, g.tune.LookInterval)
+		dctx, cancel := context.WithTimeout(ctx, lookTime)
 		present := g.cfg.Present(dctx, addr)
 		cancel()
 		took := time.Since(start)
@@ -273,7 +283,7 @@ func (g *Gossip) lookLoop(ctx context.Context, id string, m *member) {
 		switch {
 		case present:
 			m.unseen = 0
-		case m.addr == addr && took <= g.tune.LookInterval+stalled: // else the lateness is this process's
+		case m.addr == addr && took <= lookTime+stalled: // else the lateness is this process's
 			m.unseen++
 		}
 		tell := present && m.orphaned && !told
@@ -324,6 +334,7 @@ func (g *Gossip) detectLoop(ctx context.Context) {
 		now := time.Now()
 		late := now.Sub(last) - g.tune.PingInterval
 		last = now
+		g.Distances().echoRound(now, late > stalled)
 		for _, p := range g.pingRound() {
 			g.spawn(func(context.Context) { g.ping(p.id, p.addr, late > stalled) })
 		}
@@ -338,7 +349,7 @@ func (g *Gossip) pingRound() []peerAddr {
 	var sure, doubt []peerAddr
 	for id, m := range g.members {
 		switch {
-		case !m.reachable() || m.pinging:
+		case !m.reachable() || m.pinging || g.Distances().meshed(m):
 		case m.fails > 0 || m.holding:
 			doubt = append(doubt, peerAddr{id, m.addr})
 		default:

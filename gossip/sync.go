@@ -58,6 +58,10 @@ func (g *Gossip) receive(b []byte) {
 		g.onBarrier(m)
 	case msgBarrierAck:
 		g.onBarrierAck(m)
+	case msgEcho:
+		g.packet(m.from, m.addr, (&message{header: g.header(msgEchoReply), id: m.id}).encode())
+	case msgEchoReply:
+		g.Distances().onEchoReply(m)
 	case msgMeta:
 		g.onMeta(m.meta)
 	}

@@ -124,7 +124,7 @@ func (g *Gossip) watchRound(scope *Scope, now time.Time, late bool) (out []outgo
 	round := g.pace.round(g.tune.PingInterval)
 	for id, p := range g.partners {
 		m, waiting := g.members[id], p.asked
-		if waiting && m.up && (late || now.Sub(p.askedAt) < g.tune.ProbeTimeout) {
+		if waiting && m.up && (late || now.Sub(p.askedAt) < g.Distances().limits(m).timeout) {
 			continue
 		}
 		if waiting && m.up && (p.heard != nil || now.Sub(p.since) > graceRounds*round) {
@@ -164,17 +164,18 @@ func (g *Gossip) missed(scope *Scope, id string, m *member) []outgoing {
 	g.stats.pingsLost.Add(1)
 	defer g.noteLiveness(id, m, m.liveness())
 	m.fails++
-	m.suspect = m.suspect || m.fails >= g.tune.SuspectAfter
-	if m.fails >= deadAfter-g.tune.LookMisses-1 { // in time to know whether only its agent is away
+	l := g.Distances().limits(m)
+	m.suspect = m.suspect || m.fails >= l.suspect
+	if m.fails >= l.dead-g.tune.LookMisses-1 { // in time to know whether only its agent is away
 		g.look(id, m)
 	}
-	if m.fails >= deadAfter || m.fails > g.tune.SuspectAfter && scope.Down[id] {
+	if m.fails >= l.dead || m.fails > l.suspect && scope.Down[id] {
 		m.up, m.since = false, time.Now()
 		if g.orphan(id, m); !m.orphaned {
 			g.log.Warn("node is dead", "node", id)
 		}
 	}
-	if m.fails != g.tune.SuspectAfter && m.fails != g.tune.AccuseAfter && m.fails != deadAfter-1 { // hints get lost, too
+	if m.fails != l.suspect && m.fails != l.accuse && m.fails != l.dead-1 { // hints get lost, too
 		return nil
 	}
 	return g.hints(scope, id)
@@ -217,7 +218,12 @@ func (g *Gossip) answered(id string, p *partner, m *member, s status) {
 	if !m.up {
 		m.since = time.Now()
 	} else if p.asked {
-		g.pace.note(time.Since(p.askedAt))
+		delay := time.Since(p.askedAt)
+		if g.Distances().meshed(m) {
+			m.note(delay, m.fails)
+			delay = max(0, delay-m.gauge.RoundTrip()) // distance is no overload
+		}
+		g.pace.note(delay)
 	}
 	p.asked, p.recall = false, backoff{}
 	m.fails, m.suspect, m.answers, m.up, m.orphaned, m.away = 0, false, true, true, false, false

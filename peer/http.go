@@ -33,6 +33,7 @@ func (p *Peer) Server(h http.Handler, log *slog.Logger, local func() Caller) *ht
 		ErrorLog: stdlog.New(serverErrors{log}, "", 0),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			if pc, ok := c.(*Conn); ok {
+				pc.FitMesh()
 				return WithCaller(ctx, pc.Caller())
 			}
 			if local != nil {

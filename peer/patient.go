@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/distance"
 )
 
 // machineSilence is how long the other machine's kernel may be silent on a patient connection.
@@ -36,8 +38,13 @@ func (p *Peer) PatientManagers() *http.Client {
 	return c
 }
 
-// watchMachine has the kernel end a connection after machineSilence, idle or not (tcp(7)).
+// watchMachine has the kernel end a connection after machineSilence, idle or not (tcp(7)). In the mesh it outlasts the
+// repair of its way.
 func watchMachine(c *net.TCPConn) error {
-	return errors.Join(setUserTimeout(c, machineSilence),
+	silence := machineSilence
+	if meshed(c) {
+		silence = distance.Dead
+	}
+	return errors.Join(setUserTimeout(c, silence),
 		c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: machineSilence / 2, Interval: time.Second}))
 }

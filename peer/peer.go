@@ -393,6 +393,7 @@ func (p *Peer) Dial(ctx context.Context, addr, proto string, accept func(Caller)
 	}
 	caller.Addr = addrOf(conn.RemoteAddr())
 	c := &Conn{Conn: conn, p: p, caller: caller}
+	c.FitMesh()
 	p.mu.Lock()
 	p.conns[c] = struct{}{}
 	p.mu.Unlock()

@@ -31,8 +31,12 @@ type Network struct {
 	group map[netip.AddrPort]int // of a partition; nodes not named are in 0
 	loss  float64
 	delay time.Duration
+	way   Way
 	stats Stats
 }
+
+// Way returns the least time that a packet takes between two nodes, and the share of them that is lost.
+type Way func(from, to netip.AddrPort) (delay time.Duration, loss float64)
 
 // Stats counts packets.
 type Stats struct {
@@ -100,6 +104,13 @@ func (n *Network) SetDelay(max time.Duration) {
 	n.delay = max
 }
 
+// SetWay adds a delay and a loss for each pair of nodes to those of SetDelay and SetLoss. It isn't called concurrently.
+func (n *Network) SetWay(w Way) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.way = w
+}
+
 // Stats returns the counters.
 func (n *Network) Stats() Stats {
 	n.mu.Lock()
@@ -164,13 +175,17 @@ func (t *Transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	n := t.net
 	n.mu.Lock()
 	n.stats.Sent++
-	lost := n.rng.Float64() < n.loss
+	var delay time.Duration
+	var loss float64
+	if n.way != nil {
+		delay, loss = n.way(t.addr, to)
+	}
+	lost := n.rng.Float64() < n.loss+loss
 	if lost {
 		n.stats.Lost++
 	}
-	var delay time.Duration
 	if n.delay > 0 {
-		delay = time.Duration(n.rng.Int64N(int64(n.delay)))
+		delay += time.Duration(n.rng.Int64N(int64(n.delay)))
 	}
 	n.mu.Unlock()
 	now := time.Now()

@@ -40,6 +40,9 @@ type Input struct {
 
 	// Patience is how long the holder may be silent; 0: as short as possible.
 	Patience time.Duration
+	// Repair is how long the cluster's network may lose all packets between far nodes, and then work again.
+	Repair    time.Duration
+	FarHolder bool // the Holder is such a node
 
 	MoveTo string
 	Moves  uint64
@@ -84,6 +87,7 @@ type Election struct {
 	term  uint64 // the highest that is known
 
 	began, stepped time.Time
+	heard          time.Time // when another node last spoke
 	quiet          time.Time // until then the node only listens
 
 	holder     string

@@ -28,7 +28,7 @@ func (e *Election) Traffic() { e.unheard = 0 }
 // Stranded reports whether the node is cut off from all other nodes and from all replicas.
 func (e *Election) Stranded() bool {
 	return len(e.peers) == 0 && e.stepped.Sub(e.began) > gone && e.in.Nodes >= quorumNodes && !e.in.Starting &&
-		e.in.Services > 0 && e.in.Unreached == e.in.Services
+		e.stepped.Sub(e.heard) > e.in.Repair && e.in.Services > 0 && e.in.Unreached == e.in.Services
 }
 
 // assess updates the node's Fitness.

@@ -42,7 +42,7 @@ func (e *Election) Hear(now time.Time, node string, s Status, onLink bool) {
 			e.announceAgain()
 		}
 	}
-	p.Status, p.heard, e.proofs[node] = s, now, now
+	p.Status, p.heard, e.heard, e.proofs[node] = s, now, now, now
 	since(&p.replicas, now, s.Replicas > 0)
 	since(&p.former, now, s.Former)
 	since(&p.linkOnly, now, onLink)

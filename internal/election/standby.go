@@ -15,6 +15,14 @@ func (e *Election) nextTerm(by uint64) uint64 {
 
 func (e *Election) signOfLife(now time.Time) { e.alive, e.misses = now, 0 }
 
+// patience returns how long the holder may be silent. On a link it is near, whatever way the cluster's network takes.
+func (e *Election) patience() time.Duration {
+	if e.in.FarHolder && e.cfg.Mode != Link {
+		return max(e.in.Patience, e.in.Repair)
+	}
+	return e.in.Patience
+}
+
 // watch takes the address if it is offered or free. It reports whether to probe.
 func (e *Election) watch(now time.Time) (probe bool) {
 	if !e.self.Able || !e.speaks {
@@ -34,7 +42,7 @@ func (e *Election) watch(now time.Time) (probe bool) {
 		interval = silence
 	}
 	// The probes take the last part of the patience.
-	if now.Sub(e.alive) < max(silence, e.in.Patience-linkMisses*Tick) || !due(&e.probed, now, interval) {
+	if now.Sub(e.alive) < max(silence, e.patience()-linkMisses*Tick) || !due(&e.probed, now, interval) {
 		return false
 	}
 	if e.misses == 0 {

@@ -7,6 +7,7 @@ import (
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/distance"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -51,10 +52,13 @@ func (a *Assignment) IsLarge() bool { return a != nil && a.Large }
 
 // Patience returns how long to wait for the leader. A large cluster waits longer: if its nodes all
 // gave up on a slow leader and connected again, they would keep it slow. The connection's keepalives
-// find a leader that is gone.
+// find a leader that is gone. A cluster with the mesh waits longer, too: the leader may be far away.
 func (a *Assignment) Patience(usual time.Duration) time.Duration {
 	if a.IsLarge() {
 		return min(5*usual, 10*time.Second)
+	}
+	if a != nil && distance.AnyMeshed(a.Nodes) {
+		return 2 * usual
 	}
 	return usual
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/internal/distance"
 	"github.com/shoalnet/shoal/internal/election"
 	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/spec"
@@ -54,10 +55,14 @@ func (k *Keeper) assess() {
 			nodes++
 		}
 	}
+	var repair time.Duration
+	if distance.AnyMeshed(in.assigned.Nodes) {
+		repair = distance.Repaired
+	}
 	r := reachOf(in.view)
 	for _, a := range k.addresses {
 		a.in = r.serves(a.Address, in.assigned.AllServices().With(spec.Exposed), in.proxy)
-		a.in.Nodes, a.in.MoveTo, a.in.Moves = nodes, a.MoveTo, a.Moves
+		a.in.Nodes, a.in.MoveTo, a.in.Moves, a.in.Repair = nodes, a.MoveTo, a.Moves, repair
 		a.in.Starting, a.in.Lagging, a.in.Patience = !in.wired, in.lagging, a.FailoverAfter
 		switch self := in.assigned.Node(k.cfg.Node); {
 		case self == nil || in.yielding:

@@ -61,6 +61,8 @@ type Config struct {
 	Plane      Plane
 	// Present reports whether the machine with a control port answers, even without an agent.
 	Present func(context.Context, netip.AddrPort) bool
+	// Far reports whether the mesh is between this node and one that isn't near; nil: all are near.
+	Far func(node string) bool
 	// Proxy reports whether the node's proxy serves; nil: it has none.
 	Proxy   func() bool
 	Changed func() // is called when there is news for the leader
@@ -174,6 +176,7 @@ func (k *Keeper) pass(ctx context.Context, all bool) {
 	var stepped []*address
 	for _, a := range k.addresses {
 		if all || a.news {
+			a.in.FarHolder = a.in.Repair > 0 && k.cfg.Far != nil && a.election.Holder() != "" && k.cfg.Far(a.election.Holder())
 			a.step(now)
 			stepped = append(stepped, a)
 		}

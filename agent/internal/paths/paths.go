@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/distance"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -42,6 +43,10 @@ const (
 	pathLate    = 250 * time.Millisecond // of this process: what it could not hear meanwhile says nothing
 )
 
+// meshMisses takes the place of pathMisses where the mesh is between two nodes. Its way may lose packets, or be under
+// repair. Gossip takes the same way, so it keeps new connections from a silent node meanwhile.
+const meshMisses = int(distance.Down / pathWait)
+
 // Prober asks other nodes for echoes over the data path, and does not wait for them.
 type Prober interface {
 	// Check returns an error once the namespace is another: the Prober must be closed.
@@ -71,6 +76,7 @@ type pathPeer struct {
 	awaiting   bool
 	late       bool // while awaiting, an answer came to an earlier probe
 	misses     int  // in a row
+	limit      int  // of these, for the path to be dead
 	good       int  // answers in a row
 	need       int  // of these, for a dead path to be well
 	dark       bool
@@ -118,6 +124,7 @@ func (p *paths) follow(v *spec.View) {
 		}
 	}
 	seen := map[string]bool{}
+	own, _ := v.Peer(v.Self)
 	for _, x := range v.Peers {
 		if !answers(x) || !shares[x.ID] {
 			continue
@@ -127,7 +134,10 @@ func (p *paths) follow(v *spec.View) {
 		if o := p.peers[x.ID]; o == nil || o.to != to || o.addr != x.Addr {
 			p.peers[x.ID] = &pathPeer{to: to, addr: x.Addr, need: pathGood, unmeasured: true}
 		}
-		p.peers[x.ID].name = x.Name
+		o := p.peers[x.ID]
+		if o.name, o.limit = x.Name, pathMisses; distance.Meshed(own.Addr, x.Addr) {
+			o.limit = meshMisses
+		}
 	}
 	for id := range p.peers {
 		if !seen[id] {
@@ -216,7 +226,7 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 			} else {
 				x.good = 0
 				x.misses++
-				if x.misses >= pathMisses && !x.dark {
+				if x.misses >= x.limit && !x.dark {
 					if now.Sub(x.since) < pathSoon && !x.since.IsZero() {
 						x.need = min(2*x.need, pathGoodMax)
 					} else {

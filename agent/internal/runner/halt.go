@@ -43,7 +43,7 @@ func (m *Tasks) Halt(ctx context.Context) {
 		case err != nil:
 			m.log.Warn("stopping tasks before every node confirmed draining them", "error", err)
 		case served:
-			sleep.For(ctx, inFlight)
+			sleep.For(ctx, inFlight+m.cfg.lastArrivals())
 		}
 	}
 	var wg sync.WaitGroup

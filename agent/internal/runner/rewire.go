@@ -58,7 +58,7 @@ func (r *runner) detach(ctx context.Context) bool {
 	})
 	err := r.whileWanted(ctx, DrainTimeout, r.node.Settled)
 	if err == nil && served {
-		r.waitUnless(ctx, lastRequests)
+		r.waitUnless(ctx, lastRequests+r.cfg.lastArrivals())
 	}
 	if ctx.Err() != nil || r.unwanted() != "" {
 		return false
@@ -142,12 +142,12 @@ func (r *runner) rewire(ctx context.Context) bool {
 			r.set(func() { r.resolveAs(t) })
 			r.noteWired(target, false)
 			// Whoever connected it expects it to be found.
-			if err := r.whileWanted(ctx, routeTimeout, r.told); err != nil {
+			if err := r.whileWanted(ctx, r.cfg.routeWait(), r.told); err != nil {
 				r.log.Debug("connected a task before every node confirmed its route", "task", t.Name, "missing", err)
 			}
 		}
 		if err == nil && !joins && t.Service != "" {
-			_ = r.whileWanted(ctx, routeTimeout, r.node.Settled) // the other nodes keep its name while they have its endpoint
+			_ = r.whileWanted(ctx, r.cfg.routeWait(), r.node.Settled) // the other nodes keep its name while they have its endpoint
 		}
 		if err == nil {
 			r.set(func() { r.status.Wired = max(r.status.Wired, target) })

@@ -41,7 +41,7 @@ func (r *runner) startProgram(ctx context.Context, t spec.Task) error {
 	}
 	r.readdress(ctx, t)
 	r.noteWired(joined(t.Attachments), false)
-	if err := r.whileWanted(ctx, routeTimeout, r.told); err != nil {
+	if err := r.whileWanted(ctx, r.cfg.routeWait(), r.told); err != nil {
 		r.log.Debug("starting a task before every node confirmed its route", "task", t.Name, "missing", err)
 	}
 	if wait := time.Until(time.UnixMilli(t.NotBefore)); t.NotBefore > 0 && wait > 0 && r.unwanted() == "" {

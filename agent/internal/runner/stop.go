@@ -33,8 +33,9 @@ func (r *runner) stop(ctx context.Context, as spec.TaskState, why spec.Cause) er
 	r.mu.Unlock()
 	err := r.whileRuns(ctx, bound, r.node.Settled)
 	if err == nil && served {
-		_ = r.whileRuns(ctx, 2*inFlight, func(ctx context.Context) error {
-			sleep.For(ctx, inFlight)
+		wait := inFlight + r.cfg.lastArrivals()
+		_ = r.whileRuns(ctx, 2*wait, func(ctx context.Context) error {
+			sleep.For(ctx, wait)
 			return nil
 		})
 	}

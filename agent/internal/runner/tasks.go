@@ -84,6 +84,8 @@ type Config struct {
 	Search    func() []string // returns the node's search domains
 	// Probed waits until it is known which nodes this one reaches. It may be nil.
 	Probed func(context.Context) error
+	// Farthest returns the round trip to the farthest node of the mesh, or 0 if all are near. It may be nil.
+	Farthest func() time.Duration
 	// AwaitRequests waits until no proxy has open requests to a task that drains. It may be nil.
 	AwaitRequests func(ctx context.Context, task string)
 	// Checkpoint saves the assignment now. The next agent would otherwise undo a task's last change of networks, until
