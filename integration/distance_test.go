@@ -5,11 +5,13 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // farLab has three managers with addresses of the mesh, which are routed without it: node1 in one site, and node2 and
@@ -104,5 +106,36 @@ func TestLongDistance(t *testing.T) {
 	}
 	for range 2 {
 		s.repairWay()
+	}
+}
+
+// TestFarSingleWriter: the default lease on a far worker outlasts a repair that cuts the leader off, and a leader's death.
+func TestFarSingleWriter(t *testing.T) {
+	long(t)
+	s := own(t, "farlease", lab.Options{Nodes: 4, Sites: []lab.Site{
+		{Name: "cloud", Nodes: []string{"node2", "node3"}, NAT: lab.NATOpen, Range: netip.MustParsePrefix("240.85.1.0/24")},
+		{Name: "home", Nodes: []string{"node1", "node4"}, NAT: lab.NATOpen, Range: netip.MustParsePrefix("240.85.2.0/24"),
+			Delay: 100 * time.Millisecond, Jitter: 20 * time.Millisecond, Loss: 1},
+	}})
+	s.whoami("web", 1, "--single-writer --constraint node.name==node4")
+	before := s.ok("node1", "shoal svc ps -q web")
+	s.repairWay()
+	time.Sleep(spec.DefaultWriterLease)
+	leader := "node1"
+	for line := range strings.Lines(s.ok("node1", "shoal node ls")) {
+		if f := strings.Fields(line); slices.Contains(f, "leader") {
+			leader = f[1]
+		}
+	}
+	if err := s.Kill(s.Context(), leader); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(spec.DefaultWriterLease + 2*time.Second)
+	other := "node1"
+	if leader == other {
+		other = "node2"
+	}
+	if now := s.ok(other, "shoal svc ps -q web"); now != before {
+		t.Errorf("the replica was %s, and is %s", before, now)
 	}
 }

@@ -95,6 +95,7 @@ func siteRows(l *lab.Lab) [][]string {
 
 func labSite(c *cli.Env, name *string) *cobra.Command {
 	ls := &cobra.Command{Use: "ls", Short: "List a lab's sites", Args: cli.Exactly(0),
+		Example: "  shoal lab site ls -o json",
 		RunE: func(*cobra.Command, []string) error {
 			l, err := lab.Open(*name)
 			if err != nil {
