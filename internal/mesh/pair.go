@@ -15,7 +15,7 @@ const (
 	sleepAfter = 20 * time.Second
 
 	busyPing = 2 * time.Second
-	homePing = 5 * time.Second
+	homePing = 4 * time.Second
 	// unheardPing is how long a pair may send without receiving before it checks its way.
 	unheardPing = 450 * time.Millisecond
 )
@@ -174,7 +174,6 @@ func (e *Engine) tend(p *pair, now time.Time) (soon bool) {
 		was := w.failed
 		if w.expire(now); w == p.current && w.failed && !was {
 			p.lost = now
-			p.search.again()
 			e.machine.Changed()
 		}
 	}
@@ -194,7 +193,7 @@ func (e *Engine) tend(p *pair, now time.Time) (soon bool) {
 	soon = e.measure(p, now) || soon
 	soon = e.repeatHandshake(p, now) || soon
 	e.publish(p)
-	return soon || p.current.works() && p.current.misses > 0
+	return soon || p.current.works() && (p.current.misses > 0 || p.current.waiting && p.current.rtt > fastTick/2)
 }
 
 // count takes the traffic since the last tick.

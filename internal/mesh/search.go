@@ -24,6 +24,7 @@ const (
 type search struct {
 	round   int
 	last    time.Time // of a round
+	sound   bool      // the current way answered at the last step
 	resumed bool      // the way from before the pair's sleep was tried
 	dialing int
 
@@ -49,6 +50,10 @@ func (e *Engine) seek(p *pair, now time.Time) bool {
 		return true
 	}
 	sound := w.works() && w.misses == 0
+	if s.sound != sound && !sound {
+		s.again()
+	}
+	s.sound = sound
 	if sound && (w.lan || w.kind() == Direct && s.resumed && now.Sub(p.busySince) < busyFor) {
 		return false
 	}
@@ -83,10 +88,14 @@ func (e *Engine) round(p *pair, sound bool, now time.Time) {
 	}
 	for _, home := range e.homes {
 		if home != p && home.isHop() {
+			// The fault may be at this end, and concern the ways to the homes, too.
+			if w != nil && !sound && p.search.round <= tcpRound && now.Sub(home.current.answered) > unheardPing {
+				home.doubted, home.busy = true, now
+			}
 			e.ping(p, p.way(wayKey{via: home}), isCall, now)
 		}
 	}
-	if p.node.Relay && p.search.round >= tcpRound && p.search.dialing == 0 && !p.isHop() {
+	if p.node.Relay && p.search.round >= tcpRound && p.search.dialing == 0 && (!p.isHop() || w.misses >= tcpRound) {
 		for _, to := range p.node.Endpoints[:min(len(p.node.Endpoints), maxDials)] {
 			p.search.dialing++
 			e.dials = append(e.dials, dial{p, to})
@@ -136,7 +145,7 @@ func (e *Engine) dial(ctx context.Context, d dial) {
 	if err != nil {
 		return
 	}
-	if !p.isAwake.Load() || p.isHop() {
+	if !p.isAwake.Load() || p.isHop() && p.current.misses == 0 {
 		link.Close()
 		return
 	}

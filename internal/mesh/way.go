@@ -80,7 +80,7 @@ func (w *way) patience() time.Duration {
 	if w.rtt == 0 {
 		return 500 * time.Millisecond
 	}
-	return min(2*w.rtt+100*time.Millisecond, 2*time.Second)
+	return min(w.rtt*3/2+80*time.Millisecond, 2*time.Second)
 }
 
 // expire counts a ping that has timed out.
