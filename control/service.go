@@ -546,6 +546,10 @@ func (s *service) RemoveNode(ctx context.Context, req *connect.Request[shoalv1.R
 	if err != nil {
 		return nil, err
 	}
+	if n.ID == s.m.cfg.Node.ID && req.Msg.GetForce() {
+		// The others stop following a leader that is no node. One of two managers could then never elect itself.
+		return nil, s.retire(n.ID)
+	}
 	// The state first: it can refuse. Raft's voters follow at once, or by
 	// keepVoters if this manager ends in between.
 	if err := s.m.removeNode(ctx, n.ID, req.Msg.Force); err != nil {

@@ -636,6 +636,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 		}
 		next.LanTask = onLAN.GetId()
 		came = leg{on, c.Nodes[i].Id, encryptedTo(c.Nodes[i], to)}
+		c.meshStep(&p, came)
 		on, req = came.to, next
 	}
 	p.Verdict = "dropped: the packet goes round between the nodes"
@@ -649,7 +650,7 @@ func encryptedTo(n *shoalv1.NodeInfo, to string) bool {
 		return false
 	}
 	number, ok := spec.EncryptedNode(a)
-	return ok && number == int(n.Number)
+	return ok && number == int(n.Number) || to != n.GetAddr() && a == spec.MeshAddr(int(n.GetNumber()))
 }
 
 func down(n *shoalv1.NodeInfo) (verdict, hint string) {

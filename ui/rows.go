@@ -9,10 +9,12 @@ import (
 
 	shellquote "github.com/kballard/go-shellquote"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/problems"
 	"github.com/shoalnet/shoal/internal/prose"
+	"github.com/shoalnet/shoal/internal/waytext"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -30,6 +32,15 @@ type nodeRow struct {
 	Memory       int64    `json:"memory,omitempty"`
 	Build        string   `json:"build,omitempty"`
 	Labels       []string `json:"labels,omitempty"`
+	Relay        string   `json:"relay,omitempty"` // where other nodes of the mesh reach it
+	Ways         []wayRow `json:"ways,omitempty"`
+}
+
+type wayRow struct {
+	Node string `json:"node"`
+	Text string `json:"text"`
+	Lost bool   `json:"lost,omitempty"`
+	Why  string `json:"why,omitempty"`
 }
 
 type serviceRow struct {
@@ -97,8 +108,15 @@ type networkRow struct {
 }
 
 func toNode(n *shoalv1.NodeInfo) nodeRow {
-	return nodeRow{Name: n.Name, Role: n.Role, Leader: n.Leader, Status: n.Status, Availability: n.Availability, Message: prose.Short(n.Message), Addr: n.Addr,
+	r := nodeRow{Name: n.Name, Role: n.Role, Leader: n.Leader, Status: n.Status, Availability: n.Availability, Message: prose.Short(n.Message), Addr: n.Addr,
 		CPUs: float64(n.NanoCpus) / 1e9, Memory: n.Memory, Build: n.Build, Labels: pairs(n.GetLabels())}
+	if n.GetMesh().GetRelay() {
+		r.Relay = api.OuterAddr(n)
+	}
+	for _, w := range n.GetWays() {
+		r.Ways = append(r.Ways, wayRow{w.GetNode(), waytext.Short(w), w.GetKind() == waytext.None, w.GetWhy()})
+	}
+	return r
 }
 
 func toService(s *shoalv1.Service) serviceRow {

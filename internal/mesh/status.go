@@ -82,7 +82,7 @@ func (e *Engine) describe(p *pair, now time.Time) Way {
 	case out.Kind <= Direct:
 	case out.Kind == None && p.search.round <= tcpRound+1:
 		out.Why = Searching
-	case out.Kind == None && !p.node.Relay && !slices.ContainsFunc(e.homes, (*pair).isHop):
+	case out.Kind == None && !p.node.Relay && len(e.homes) > 0 && !slices.ContainsFunc(e.homes, (*pair).isHop):
 		out.Why = NoRelay
 	case out.Kind == None:
 		out.Why = NoAnswer

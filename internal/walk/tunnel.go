@@ -102,7 +102,9 @@ func (w *walk) leave(t *shoalv1.TraceTunnel) error {
 }
 
 // encrypts reports whether a device of the host is one of Shoal's WireGuard devices.
-func encrypts(dev string) bool { return strings.HasPrefix(dev, reserved.DevWireGuard) }
+func encrypts(dev string) bool {
+	return strings.HasPrefix(dev, reserved.DevWireGuard) || dev == reserved.DevMesh
+}
 
 // encrypt finds the source address of an encrypted network's VXLAN packets: that of the
 // WireGuard device which has a route to the other node.

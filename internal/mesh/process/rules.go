@@ -22,8 +22,8 @@ const (
 )
 
 const (
-	whyOutside   = "an address of the mesh outside of WireGuard"
-	whyForwarded = "the mesh leads to nodes and tasks only"
+	whyOutside   = "outside-the-mesh" // an address of the mesh on another device
+	whyForwarded = "not-forwarded"    // between the mesh and anything but tasks
 )
 
 // rules is the mesh's table. Gossip and VXLAN trust the nodes' addresses, so nobody may use these outside of WireGuard.

@@ -8,6 +8,7 @@ import { allNodes, cluster, problemsOfNode, tasksOnNode } from "./store";
 import { Legend, Squares, TaskTable } from "./tasks";
 import type { Node } from "./types";
 import { loadText, useUsage, type Usage } from "./usage";
+import { Ways } from "./ways";
 
 const worstProblem = (node: Node) => problemsOfNode(node.name).at(0);
 
@@ -95,6 +96,7 @@ export function NodePage({ node, mayChange }: { node: Node; mayChange: boolean }
               node.status,
               availability,
               node.addr,
+              node.relay && `relay at ${node.relay}`,
               node.cpus && count(node.cpus, "CPU"),
               node.memory && memoryBytes(node.memory),
               node.build,
@@ -123,6 +125,7 @@ export function NodePage({ node, mayChange }: { node: Node; mayChange: boolean }
       </div>
       <Problems list={problemsOfNode(name)} />
       <TaskTable title="Tasks" tasks={tasksOnNode(id)} usage={usage} />
+      {node.ways && <Ways ways={node.ways} />}
       <Events about={{ type: "node", name }} />
     </>
   );

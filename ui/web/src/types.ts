@@ -13,6 +13,15 @@ export interface Node {
   memory?: number;
   build?: string;
   labels?: string[];
+  relay?: string;
+  ways?: Way[];
+}
+
+export interface Way {
+  node: string;
+  text: string;
+  lost?: boolean;
+  why?: string;
 }
 
 export interface Service {

@@ -1,0 +1,20 @@
+package trace
+
+import (
+	"slices"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/waytext"
+)
+
+// meshStep adds the way through the mesh between two nodes to a path, if the sender has reported one.
+func (c Cluster) meshStep(p *Path, l leg) {
+	i := slices.IndexFunc(c.Nodes, func(n *shoalv1.NodeInfo) bool { return n.GetId() == l.from })
+	if i < 0 {
+		return
+	}
+	if way := waytext.To(c.Nodes[i], c.nodeName(l.to)); way != nil {
+		p.Steps = append(p.Steps, Step{Node: c.nodeName(l.from), Where: "host", At: "mesh",
+			Text: "way to " + way.GetNode() + ": " + waytext.Long(way)})
+	}
+}

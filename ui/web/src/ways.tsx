@@ -1,0 +1,21 @@
+// A node's ways through the mesh.
+import { Section, Table } from "./parts";
+import type { Way } from "./types";
+
+function wayRow({ node, text, lost, why }: Way) {
+  return (
+    <tr class={lost ? "error" : ""}>
+      <th scope="row">{node}</th>
+      <td>{text}</td>
+      <td class="text">{why}</td>
+    </tr>
+  );
+}
+
+export function Ways({ ways }: { ways: Way[] }) {
+  return (
+    <Section title="Ways through the mesh">
+      <Table head={["To", "Way and round trip", "Why not direct"]} rows={ways} row={wayRow} empty="None." />
+    </Section>
+  );
+}
