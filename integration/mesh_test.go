@@ -3,6 +3,7 @@ package integration
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -330,6 +331,43 @@ func TestFarMesh(t *testing.T) {
 	if now := s.ok("node1", "shoal svc ps -q web"); now != tasks {
 		t.Errorf("the replicas were %s, and are %s", tasks, now)
 	}
+}
+
+// TestRelayMoves: a server gets another address. Nodes behind NATs learn it from the other relay, or else from the user.
+func TestRelayMoves(t *testing.T) {
+	long(t)
+	s := own(t, "meshmove", lab.Options{Nodes: 3, Managers: 1, Mesh: true, Sites: []lab.Site{{Name: "home", Nodes: []string{"node3"}}}})
+	s.ok("node1", "shoal net create app")
+	s.whoami("web", 1, "--network app --constraint node.ip==192.168.1.0/24")
+	s.ok("node1", "shoal run -d --name c --node node1 --network app -- sleep 1d")
+	s.awaitWay("node1", "node3", "node2", "direct", "")
+	replica, line := s.running("web")[0], s.echoFrom("node1", "c", "web")
+	s.askerIn("node1", "c", "http://"+replica.Attachments[0].Addrs[0]).survives("the server moves", repairTime,
+		func() error { return s.Readdress("node1", netip.MustParseAddr("172.30.0.101")) }, func() { line.echo(100) })
+	s.awaitWay("node1", "node3", "node1", "direct", "")
+	s.ok("node2", "shoal leave")
+	if err := s.Readdress("node1", netip.MustParseAddr("172.30.0.102")); err != nil {
+		t.Fatal(err)
+	}
+	s.ok("node3", "shoal join --rejoin 172.30.0.102")
+	line.echo(100)
+	s.awaitHealthyOn("node1", "node3")
+}
+
+// TestMeshAtSecondAddress: a server answers from the address that it advertises, which isn't that of its route. Its node
+// had containers of its own before.
+func TestMeshAtSecondAddress(t *testing.T) {
+	long(t)
+	s := own(t, "meshtwo", lab.Options{Nodes: 2, NoInit: true, Sites: []lab.Site{{Name: "home", Nodes: []string{"node2"}}}})
+	s.ok("node1", "ip addr add 172.30.0.77/24 dev eth0")
+	s.ok("node1", "docker network create own")
+	if out := s.ok("node1", "shoal init --mesh --advertise-addr 172.30.0.77"); !strings.Contains(out, " 172.30.0.77\n") {
+		t.Errorf("init names another address:\n%s", out)
+	}
+	s.ok("node2", "shoal join --token %s 172.30.0.77", s.ok("node1", "shoal token show -q manager"))
+	s.awaitWay("node1", "node2", "node1", "direct", "")
+	s.ok("node2", "shoal net inspect own")
+	s.awaitHealthy()
 }
 
 func TestMeshOverIPv6(t *testing.T) {

@@ -96,7 +96,7 @@ func (c Constraint) match(n Node, equal func(a, b string) bool) bool {
 		v = n.Name
 	case "node.ip":
 		ips, err := parseIPs(c.Value)
-		return err == nil && ips.Contains(n.Addr.Unmap()) == c.Equal
+		return err == nil && (ips.Contains(n.Addr.Unmap()) || n.Mesh.HasAddrIn(ips)) == c.Equal
 	case "node.role":
 		v = n.Role
 	case "node.platform.os":

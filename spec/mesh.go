@@ -30,6 +30,11 @@ func (m *MeshNode) Same(o *MeshNode) bool {
 	return bytes.Equal(m.Key, o.Key) && slices.Equal(m.Endpoints, o.Endpoints) && m.Relay == o.Relay
 }
 
+// HasAddrIn reports whether the machine has announced an address of a range. It accepts a nil receiver.
+func (m *MeshNode) HasAddrIn(p netip.Prefix) bool {
+	return m != nil && slices.ContainsFunc(m.Endpoints, func(a netip.AddrPort) bool { return p.Contains(a.Addr()) })
+}
+
 // Validate reports what is wrong with what a node announces.
 func (m *MeshNode) Validate() error {
 	if len(m.Key) != EncryptionKeySize || bytes.Equal(m.Key, make([]byte, EncryptionKeySize)) {

@@ -196,7 +196,7 @@ func (c Cluster) find(ref string) (end, bool) {
 			}
 		}
 		for _, n := range c.Nodes {
-			if n.Addr == a.String() || n.DataPathAddr == a.String() {
+			if n.Addr == a.String() || n.DataPathAddr == a.String() || relayAt(n, a) {
 				return end{label: n.Name, node: n, addr: a}, true
 			}
 		}

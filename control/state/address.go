@@ -123,7 +123,7 @@ func (s *State) checkNewAddress(a spec.Address) error {
 // ownerOfIP returns the node or network that has an IP address, in words, or "".
 func (s *State) ownerOfIP(ip netip.Addr) string {
 	for _, n := range s.order {
-		if ip == n.Addr || ip == n.DataPathAddr || ip == n.ListenAddr {
+		if ip == n.Addr || ip == n.DataPathAddr || ip == n.ListenAddr || n.Mesh.HasAddrIn(netip.PrefixFrom(ip, ip.BitLen())) {
 			return "the address of node " + n.Name
 		}
 	}

@@ -232,6 +232,9 @@ func everyKind(c *cluster) {
 		c.must(Command{ChangeCertificates: &ChangeCertificates{}})
 		refuse(Command{ChangeAddress: &ChangeAddress{Ref: "nosuch", Remove: true}})
 	}
+	if c.level >= 20 {
+		refuse(Command{EnableMesh: &EnableMesh{}})
+	}
 	if c.level >= 12 {
 		record := AuditRecord{Entry: spec.AuditEntry{User: "root", Action: "user create", Object: "ann"}}
 		ann := &spec.User{ID: c.id("user"), Name: "ann", Role: spec.RoleView, Invitation: []byte("1")}

@@ -45,6 +45,7 @@ const (
 	NodesSilent     = "nodes-silent"     // Nodes, Port
 	PathBlocked     = "path-blocked"     // Nodes, Port, Encrypted
 	TunnelsSilent   = "tunnels-silent"   // Nodes that don't answer by WireGuard
+	NoWay           = "no-way"           // Nodes that the mesh has no way to
 	ShortPaths      = "short-paths"      // Node, Nodes, Size, MTU
 	PortBlocked     = "port-blocked"     // Port
 	Alone           = "alone"            // no other node responds

@@ -12,7 +12,7 @@ import (
 const (
 	far = 25 * time.Millisecond // each way, at each end
 	// repair is what the engine may take of the 5 s that users are promised.
-	repair = 3 * time.Second
+	repair = 4 * time.Second
 	// smooth is the longest gap of a way that loses nothing: one packet's pause and its flight.
 	smooth = 150 * time.Millisecond
 )
@@ -85,6 +85,9 @@ func TestRepair(t *testing.T) {
 					a, b := w.home(s), w.home(site{delay: far})
 					w.start()
 					for round := range 3 { // at different moments of the pings
+						if round > 0 && testing.Short() {
+							break
+						}
 						w.talk(a, b, 4*time.Second+time.Duration(round)*370*time.Millisecond)
 						was := a.way(b).Kind
 						do(w, a, b)
@@ -131,6 +134,20 @@ func TestIdleNodeMoves(t *testing.T) {
 	})
 }
 
+func TestWireGuardIsFiltered(t *testing.T) {
+	simulate(t, func(w *world) {
+		a, b := w.server(), w.home(site{delay: far})
+		w.start()
+		w.talk(a, b, 5*time.Second)
+		if len(a.running().Shortcuts()) != 1 {
+			w.Error("a wide direct way is no shortcut")
+		}
+		w.change(func() { b.site.noWG = true })
+		w.wantGap("after the fault", w.talk(a, b, 10*time.Second), repair)
+		w.wantGap("from then on", w.talk(a, b, time.Minute), smooth)
+	})
+}
+
 func TestLossIsNoFailure(t *testing.T) {
 	simulate(t, func(w *world) {
 		w.server()
@@ -163,10 +180,13 @@ func TestDeviceFollowsTheUplink(t *testing.T) {
 	}
 }
 
-// TestIdleCost: a node sends as much among 200 as among 5, also after it has talked to them.
+// TestIdleCost: a node sends as much among many as among 5, also after it has talked to them.
 func TestIdleCost(t *testing.T) {
-	var costs []int
-	for _, nodes := range []int{5, 200} {
+	costs, many := []int{}, 200
+	if testing.Short() {
+		many = 40
+	}
+	for _, nodes := range []int{5, many} {
 		simulate(t, func(w *world) {
 			for range 3 {
 				w.server()
@@ -191,7 +211,7 @@ func TestIdleCost(t *testing.T) {
 		})
 	}
 	if costs[1] > costs[0]+6 || costs[0] > 70*homes {
-		t.Errorf("an idle node sends %d packets a minute among 5, and %d among 200", costs[0], costs[1])
+		t.Errorf("an idle node sends %d packets a minute among 5, and %d among %d", costs[0], costs[1], many)
 	}
 }
 

@@ -12,6 +12,8 @@ const (
 	// pingLife is how long a late answer still counts.
 	pingLife = 5 * time.Second
 	maxPings = 256 // of a pair that wait for answers
+	// dataMemory is longer than a node with the kernel's WireGuard takes to notice data.
+	dataMemory = 2500 * time.Millisecond
 	// pingGap is the least time between the pings that the other end's notes cause on one way.
 	pingGap = 50 * time.Millisecond
 )
@@ -46,7 +48,8 @@ func (p *pair) expect(w *way, size int, now time.Time) uint64 {
 // sendNote adds this node's flags to a note, and sends it. With a size, it sends a packet of that length.
 func (e *Engine) sendNote(p *pair, w *way, n note, size int, now time.Time) {
 	n.flags |= e.traits(now) | inUse.when(w == p.current) | isWide.when(e.isWide(w)) | isHome.when(!p.homeSince.IsZero()) |
-		hasData.when(now.Sub(p.dataSent) < time.Second) | isStuck.when(p.shake.isStuck(now))
+		hasData.when(now.Sub(p.dataSent) < time.Second) | isStuck.when(p.shake.isStuck(now)) |
+		gotData.when(now.Sub(p.dataGot) < dataMemory || p.traffic.Load()&receivedData != 0)
 	if n.flags&isCall != 0 {
 		n.addrs = e.addrs(now)
 	}
@@ -159,6 +162,7 @@ func (e *Engine) hearAnswer(p *pair, w *way, n note, from Place, now time.Time) 
 	w.answer(now.Sub(x.at), now)
 	if w == p.current {
 		p.unheard = time.Time{}
+		e.checkFilter(p, n, now)
 	}
 	if w.addr.IsValid() {
 		w.local = from.Local
@@ -173,6 +177,15 @@ func (e *Engine) hearAnswer(p *pair, w *way, n note, from Place, now time.Time) 
 	e.choose(p, now)
 	if c := p.current; c != nil && w != c && w.streak < proof && w.beats(c) {
 		e.ping(p, w, 0, now)
+	}
+}
+
+// checkFilter gives a direct way's packets a header if the other end answers pings, and has got none of them.
+func (e *Engine) checkFilter(p *pair, answer note, now time.Time) {
+	r := p.route.Load()
+	if r != nil && r.bare && answer.flags&gotData == 0 && now.Sub(p.dataSent) < time.Second && now.Sub(p.dataSince) > dataMemory {
+		p.current.filtered = true
+		e.ping(p, p.current, 0, now) // tells the other end
 	}
 }
 

@@ -149,7 +149,7 @@ func (e *Engine) accept(p *pair, packet []byte) ([]byte, int) {
 	case len(packet) < sealing, packet[0] != wgData && !e.hearHandshake(p, packet):
 		return nil, 0
 	case packet[0] == wgData && len(packet) > sealing:
-		e.mark(p, received)
+		e.mark(p, received|receivedData)
 	}
 	return packet, int(p.number)
 }
@@ -186,7 +186,7 @@ func (e *Engine) Traffic(number int, sentBytes, receivedBytes int64) {
 		traffic |= sentLong
 	}
 	if receivedBytes > sealing {
-		traffic |= received
+		traffic |= received | receivedData
 	}
 	if traffic != 0 {
 		e.mark(p, traffic)

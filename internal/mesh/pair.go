@@ -26,6 +26,7 @@ const (
 	sentData // this node's own, not a relayed packet
 	sentLong
 	received
+	receivedData
 )
 
 // pair is this node's state for one other node.
@@ -54,12 +55,12 @@ type pair struct {
 	doubted bool // current must be checked now
 	long    bool // long packets were sent since the last check of their size
 
-	touched, busy, busySince time.Time
-	unheard                  time.Time // since when packets are sent and none is received
-	dataSent                 time.Time
-	lost                     time.Time // when current failed
-	homeSince                time.Time // zero: it isn't a home
-	guest                    time.Time // when it last said that this node is its home
+	touched, busy, busySince     time.Time
+	unheard                      time.Time // since when packets are sent and none is received
+	dataSent, dataSince, dataGot time.Time // the last packet; the first of a run; the last from the other end
+	lost                         time.Time // when current failed
+	homeSince                    time.Time // zero: it isn't a home
+	guest                        time.Time // when it last said that this node is its home
 
 	traits noteFlags
 	seen   [2]sighting // this node's address as the other end sees it, by IPv4 and IPv6
@@ -205,7 +206,13 @@ func (p *pair) count(traffic uint32, now time.Time) {
 		p.busy, p.touched = now, now
 	}
 	if traffic&sentData != 0 {
+		if now.Sub(p.dataSent) > busyFor {
+			p.dataSince = now
+		}
 		p.dataSent = now
+	}
+	if traffic&receivedData != 0 {
+		p.dataGot = now
 	}
 	p.long = p.long || traffic&sentLong != 0
 	switch w := p.current; {
@@ -247,6 +254,7 @@ func (e *Engine) choose(p *pair, now time.Time) {
 	if best == nil || best == p.current {
 		return
 	}
+	p.dataSince = now
 	p.current, p.last, p.doubted = best, nil, true // its next ping tells the other end
 	e.publish(p)
 	for _, packet := range p.held {
@@ -287,8 +295,10 @@ func (w *way) carries() int {
 	return w.size.carries()
 }
 
-// isWide reports whether a way is direct, and takes this node's longest packets.
-func (e *Engine) isWide(w *way) bool { return w.addr.IsValid() && w.carries() >= e.mtu+sealing }
+// isWide reports whether a way is direct, and takes this node's longest packets without a header.
+func (e *Engine) isWide(w *way) bool {
+	return w.addr.IsValid() && !w.filtered && w.carries() >= e.mtu+sealing
+}
 
 // Closed tells the Engine that a link has ended.
 func (e *Engine) Closed(l Link) {

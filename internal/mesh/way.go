@@ -32,7 +32,9 @@ type way struct {
 	lan   bool
 	tcp   bool // a relay has a link on one of its sides
 	wide  bool // the other end's longest packets fit
-	size  sizer
+	// filtered: the network passes notes, and drops what looks like WireGuard.
+	filtered bool
+	size     sizer
 
 	rtt      time.Duration // smoothed
 	asked    time.Time     // the last ping

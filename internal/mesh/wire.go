@@ -67,6 +67,7 @@ const (
 	lacksUDP            // the sender reaches its homes only by TCP
 	newPorts            // the sender's NAT has a port for each destination
 	otherPort           // the sender's NAT has given it another port, maybe the same for all
+	gotData             // the sender has lately received data
 	noNAT               // the ping has come to the address that it was sent to
 )
 

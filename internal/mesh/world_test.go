@@ -39,6 +39,7 @@ type site struct {
 	// careless: a packet from outside takes the port, as with Linux's NAT on a router without an input filter.
 	careless bool
 	noUDP    bool
+	noWG     bool // it drops what looks like WireGuard
 	apart    bool // its hosts don't reach each other
 	mtu      int
 	delay    time.Duration
@@ -190,8 +191,8 @@ func (s *site) enter(from, to netip.AddrPort) netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-func (w *world) passes(s *site, size int) bool {
-	return !s.noUDP && (s.mtu == 0 || size+28 <= s.mtu) && w.rand.Float64() >= s.loss
+func (w *world) passes(s *site, packet []byte) bool {
+	return !s.noUDP && (!s.noWG || packet[0] == Magic) && (s.mtu == 0 || len(packet)+28 <= s.mtu) && w.rand.Float64() >= s.loss
 }
 
 func (w *world) at(s *site, to netip.AddrPort) *host {
@@ -214,10 +215,10 @@ func (h *host) send(to netip.AddrPort, packet []byte, far bool) {
 		return
 	}
 	i := slices.IndexFunc(w.sites, func(o *site) bool { return o != s && o.public == to.Addr() })
-	if h.engine == nil || !w.passes(s, len(packet)) {
+	if h.engine == nil || !w.passes(s, packet) {
 		return
 	}
-	if from = w.leave(s, from, to); i < 0 || !far || !w.passes(w.sites[i], len(packet)) {
+	if from = w.leave(s, from, to); i < 0 || !far || !w.passes(w.sites[i], packet) {
 		return
 	}
 	there := w.sites[i]

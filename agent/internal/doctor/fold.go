@@ -37,6 +37,9 @@ func (f found) explains(effect found) bool {
 	case cause.PortBlocked:
 		return is(cause.PathBlocked, cause.GossipBlocked, cause.ManagersBlocked, cause.TunnelsSilent) &&
 			effect.why.Arg(cause.Port) == f.why.Arg(cause.Port)
+	case cause.NoWay:
+		return sameNodes && is(cause.NodesSilent, cause.GossipBlocked, cause.ManagersBlocked, cause.ManagersDown, cause.PathBlocked) ||
+			is(cause.Alone)
 	case cause.NoQuorum:
 		return sameNodes && is(cause.AgentsStopped, cause.NodesSilent)
 	case cause.AgentsStopped, cause.NodesSilent:

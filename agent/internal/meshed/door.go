@@ -58,7 +58,9 @@ func (n *Node) Door(ln *net.TCPListener) net.Listener {
 		return ln
 	}
 	if raw, err := ln.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, segmentSize) })
+		_ = raw.Control(func(fd uintptr) {
+			_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, segmentSize)
+		})
 	}
 	d := &door{Listener: ln, n: n, conns: make(chan net.Conn), guests: map[netip.Addr]int{}}
 	d.ctx, d.cancel = context.WithCancel(context.Background())

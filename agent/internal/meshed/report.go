@@ -9,6 +9,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/mesh"
 	"github.com/shoalnet/shoal/internal/waytext"
 	"github.com/shoalnet/shoal/spec"
@@ -144,10 +145,10 @@ func (n *Node) Check(_ context.Context, node *doctor.Node, r *doctor.Report) {
 	n.mu.Lock()
 	searching := slices.ContainsFunc(n.report.Ways, func(w mesh.Way) bool { return w.Kind == mesh.None && w.Why == mesh.Searching })
 	n.mu.Unlock()
-	var lost []string
+	var lost, names []string
 	for i, w := range n.ways(reportedWays) {
 		if w.GetKind() == waytext.None && !searching {
-			lost = append(lost, w.GetNode()+" ("+w.GetWhy()+")")
+			lost, names = append(lost, w.GetNode()+" ("+w.GetWhy()+")"), append(names, w.GetNode())
 		} else if i < listedWays {
 			r.Add("mesh", doctor.OK("to "+w.GetNode()+": "+waytext.Long(w)))
 		}
@@ -155,6 +156,6 @@ func (n *Node) Check(_ context.Context, node *doctor.Node, r *doctor.Report) {
 	if len(lost) > 0 {
 		r.Add("mesh", doctor.Error("no way to "+spec.Few(lost), fmt.Sprintf(
 			"check that these nodes run, and that a relay has ports %[1]d/udp and %[1]d/tcp open: 'shoal node ls -o wide' lists the relays",
-			node.Self.ControlPort)))
+			node.Self.ControlPort)).Because(cause.NoWay, cause.Nodes, cause.List(names...)))
 	}
 }
