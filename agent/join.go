@@ -212,6 +212,9 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		}
 		if alone != nil {
 			m.stop()
+			if rerr := m.mesh.Remove(); rerr != nil {
+				a.log.Error("can't clean up after a failed join", "error", rerr)
+			}
 		} else {
 			a.abandon(m)
 		}

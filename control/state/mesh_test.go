@@ -18,7 +18,7 @@ func TestEnableMesh(t *testing.T) {
 	upsert := func(id string, edit func(*spec.Node)) Result {
 		n, _ := c.s.NodeByID(id)
 		edit(&n)
-		return c.do(Command{UpsertNode: &UpsertNode{Node: n}})
+		return c.apply(Command{UpsertNode: &UpsertNode{Node: n}})
 	}
 	refused := func(r Result, want string) {
 		t.Helper()
@@ -31,12 +31,12 @@ func TestEnableMesh(t *testing.T) {
 	if r := upsert(ns[1].id, func(n *spec.Node) { n.Level, n.Mesh = spec.LevelMesh-1, meshNode(2) }); r.Node.Mesh != nil {
 		t.Error("a cluster without the mesh keeps a node's key")
 	}
-	refused(c.do(enable), "upgrade shoal there")
+	refused(c.apply(enable), "upgrade shoal there")
 	upsert(ns[1].id, func(n *spec.Node) { n.Level, n.Addr = Level, netip.MustParseAddr("fd00::2") })
-	refused(c.do(enable), "IPv6")
+	refused(c.apply(enable), "IPv6")
 	upsert(ns[1].id, func(n *spec.Node) { n.Addr = netip.MustParseAddr("192.0.2.2") })
 	c.must(Command{SetNodeStatus: &SetNodeStatus{Nodes: []NodeStatus{{ID: ns[1].id, Status: spec.NodeDown}}}})
-	refused(c.do(enable), "is down")
+	refused(c.apply(enable), "is down")
 	upsert(ns[1].id, func(*spec.Node) {})
 	c.must(enable)
 	c.must(enable)

@@ -31,4 +31,6 @@ type Process interface {
 // device has its address.
 type Launcher interface {
 	Open(Self) (Process, error)
+	// Cleanup ends the process, and removes what it has made in the kernel.
+	Cleanup() error
 }

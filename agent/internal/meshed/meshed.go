@@ -26,7 +26,8 @@ import (
 )
 
 const (
-	lookEvery = 500 * time.Millisecond
+	lookEvery  = 500 * time.Millisecond
+	retryAfter = 2 * time.Second
 	// farewell is how long a removed node stays in the mesh, so that one that leaves gets the answer to its call.
 	farewell = 700 * time.Millisecond
 	// steadyLooks is how often in a row a node must find itself open or hidden before it becomes a relay, or stops being one.
@@ -113,7 +114,7 @@ func (n *Node) Offer() *spec.MeshNode {
 	n.mu.Lock()
 	addrs := slices.Clone(n.report.Addrs)
 	n.mu.Unlock()
-	if forwarded || slices.Contains(addrs, first) || identity.OwnAddr(first) {
+	if forwarded || slices.Contains(addrs, first) || len(addrs) == 0 && identity.OwnAddr(first) {
 		addrs = slices.Insert(slices.DeleteFunc(addrs, func(a netip.Addr) bool { return a == first }), 0, first)
 	}
 	out := &spec.MeshNode{Key: public[:], Relay: forwarded || id.Cluster.Mesh && !id.Outer.Hidden}
@@ -163,6 +164,7 @@ func (n *Node) Run(ctx context.Context) {
 		pause := lookEvery
 		if err := n.sync(); err != nil {
 			n.cfg.Log.Error("the mesh doesn't work on this node; retrying", "error", err)
+			pause = retryAfter
 		} else if !n.leaving.IsZero() {
 			pause = min(pause, time.Until(n.leaving))
 		}
@@ -177,6 +179,14 @@ func (n *Node) Run(ctx context.Context) {
 
 // Close ends the connection to the process.
 func (n *Node) Close() { n.disconnect(nil) }
+
+// Remove ends the mesh on a node that has failed to join, and stays on its own.
+func (n *Node) Remove() error {
+	if n.cfg.Launcher == nil {
+		return nil
+	}
+	return n.cfg.Launcher.Cleanup()
+}
 
 func (n *Node) disconnect(why error) {
 	n.mu.Lock()

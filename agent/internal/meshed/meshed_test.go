@@ -67,6 +67,7 @@ func (f *fake) Report() (r mesh.Report, err error) {
 }
 
 func (f *fake) Take(*net.TCPConn) error { f.with(func() { f.links++ }); return nil }
+func (f *fake) Cleanup() error          { return nil }
 func (f *fake) Close() error            { return nil }
 
 func listed(number int) spec.Node {
