@@ -81,7 +81,7 @@ test-vm: ## what needs IPVS, in a QEMU guest
 test-advised: ## rules, encryption and IPVS with a floating address, routes, egress and a canary, in a guest
 	@scripts/test advised
 
-test-vm-long: ## the guest's slow tests: IPVS under load, encrypted clusters, limits
+test-vm-long: ## the guest's slow tests: IPVS under load, all scenes, limits
 	@scripts/test vm-long
 
 test-kernels: ## the data path on Debian's Linux 6.1 and 6.12, over virtio-net (KERNELS=6.12: only this one)

@@ -73,6 +73,7 @@ type Config struct {
 	WireGuard      func() error
 	// WireGuardInstalled tells the same from files, without using WireGuard; nil: it isn't known.
 	WireGuardInstalled func() error
+	WireGuardKind      func() string // kernel or userspace; nil: it isn't known
 	// Unheard returns the addresses inside of WireGuard that don't answer; nil: not known.
 	Unheard func() []netip.Addr
 	// AdvertiseAddr is used by init and join that name none: an address or an

@@ -212,6 +212,7 @@ func (m *member) start() error {
 	})
 	m.run(m.mover.Run)
 	m.run(m.plugins.Run)
+	m.run(m.encryption.Run)
 	m.run(m.certs.Run)
 	m.run(m.paths.Run)
 	m.run(m.address.Run)

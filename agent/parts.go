@@ -159,7 +159,8 @@ func (m *member) buildNetwork(id identity.Identity) {
 	m.encryption = encryption.New(encryption.Config{
 		EncryptionPort: m.cfg.EncryptionPort, WireGuard: m.cfg.WireGuard, WireGuardInstalled: m.cfg.WireGuardInstalled,
 		Unheard: m.cfg.Unheard, All: id.Cluster.Encrypt, Overlay: m.data.Overlay, Changed: m.reports.Wake,
-		Keys: func() spec.Encryption { return m.assigned.Get().Encryption() },
+		Keys:          func() spec.Encryption { return m.assigned.Get().Encryption() },
+		WireGuardKind: m.cfg.WireGuardKind, View: m.data.View, OpenProber: encryption.Opens(m.cfg.OpenProber), Bypass: m.data.BypassFailed,
 	})
 }
 

@@ -63,7 +63,8 @@ func Network(n spec.Network) *shoalv1.Network {
 	return &shoalv1.Network{Id: n.ID, Name: n.Name, Driver: n.Driver, Labels: n.Labels, Subnets: texts(n.Subnets), Gateways: texts(n.Gateways),
 		IpRanges: texts(n.IPRanges), Vni: n.VNI, Mtu: int32(n.MTU), Internal: n.Internal, Options: n.Options, Version: n.Version, CreatedMs: n.Created, Node: n.Node, Policy: n.Policy, Encrypted: n.Encrypted, Unattachable: n.Unattachable,
 		Reserved: reserved(n.Reserved), IpamOptions: n.IPAMOptions,
-		Configs: networkConfigs(n.Configs), ConfigFrom: n.ConfigFrom, Parents: n.Parents}
+		Configs: networkConfigs(n.Configs), ConfigFrom: n.ConfigFrom, Parents: n.Parents,
+		Encrypting: n.Encrypting, Converted: n.Converted}
 }
 
 func reserved(in map[string]netip.Addr) (out map[string]string) {
@@ -96,6 +97,7 @@ func ToNetwork(n *shoalv1.Network) (spec.Network, error) {
 	out := spec.Network{ID: n.GetId(), Name: n.GetName(), Driver: n.GetDriver(), Labels: n.GetLabels(), VNI: n.GetVni(), MTU: int(n.GetMtu()),
 		Internal: n.GetInternal(), Options: n.GetOptions(), Version: n.GetVersion(), Created: n.GetCreatedMs(), Node: n.GetNode(), Policy: n.GetPolicy(), Encrypted: n.GetEncrypted(), Unattachable: n.GetUnattachable()}
 	out.IPAMOptions, out.ConfigFrom, out.Parents = n.GetIpamOptions(), n.GetConfigFrom(), n.GetParents()
+	out.Encrypting, out.Converted = n.GetEncrypting(), n.GetConverted()
 	var err error
 	if out.Configs, err = toNetworkConfigs(n.GetConfigs()); err != nil {
 		return out, err

@@ -172,6 +172,12 @@ func settled(req any) (made connect.AnyResponse, code connect.Code) {
 		if spec.IsID(r.Ref) {
 			return connect.NewResponse(&shoalv1.RemoveNetworkResponse{}), connect.CodeNotFound
 		}
+	case *shoalv1.EncryptNetworkRequest:
+		if spec.IsID(r.GetRef()) {
+			return connect.NewResponse(&shoalv1.EncryptNetworkResponse{}), 0
+		}
+	case *shoalv1.EncryptClusterRequest:
+		return connect.NewResponse(&shoalv1.EncryptClusterResponse{}), 0
 	case *shoalv1.MoveAddressRequest:
 		return connect.NewResponse(&shoalv1.MoveAddressResponse{}), 0
 	case *shoalv1.RemoveAddressRequest:

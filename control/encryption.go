@@ -94,15 +94,19 @@ func (m *Manager) keepEncryption(ctx context.Context) {
 }
 
 // withEncryption is n with what a report says of its WireGuard, as far as the log may have that
-// yet. Keys that no node would make are ignored.
+// yet. Keys that no node would make are ignored. An agent that starts, or mends its device, reports none
+// for a moment. Its keys stay then, because the other nodes would end their sessions with it.
 func (m *Manager) withEncryption(n spec.Node, r *shoalv1.ReportRequest) spec.Node {
+	had := n.EncryptionKeys
 	n.Encrypts, n.EncryptsWhy, n.EncryptionKeys = false, "", nil
 	if m.level() < 6 {
 		return n
 	}
 	keys := api.ToEncryptionKeys(r.EncryptionKeys)
 	n.Encrypts, n.EncryptsWhy = r.Encrypts, r.EncryptsWhy
-	if spec.ValidateEncryptionKeys(keys) == nil {
+	if len(keys) == 0 && r.Encrypts {
+		n.EncryptionKeys = had
+	} else if spec.ValidateEncryptionKeys(keys) == nil {
 		n.EncryptionKeys = keys
 	}
 	return n

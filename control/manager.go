@@ -21,6 +21,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/internal/canary"
+	"github.com/shoalnet/shoal/control/internal/conversion"
 	"github.com/shoalnet/shoal/control/internal/leases"
 	"github.com/shoalnet/shoal/control/internal/once"
 	"github.com/shoalnet/shoal/control/internal/outside"
@@ -129,6 +130,7 @@ type Manager struct {
 	certificates *routecerts.Keeper
 	leases       *leases.Keeper
 	reach        *reach.Keeper
+	conversions  *conversion.Steps
 	outside      *outside.Keeper
 
 	watching atomic.Int64 // streams of Watch
@@ -182,6 +184,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		DNSCommand: cfg.DNSCommand,
 	})
 	m.leases = leases.New(leases.Config{Read: m.fsm.read, Propose: m.Propose, Confirm: m.confirm, Log: cfg.Log})
+	m.conversions = conversion.New(conversion.Config{Read: m.fsm.read, Propose: m.Propose, Log: cfg.Log})
 	m.reach = reach.New(reach.Config{Read: m.fsm.read, Propose: m.Propose, Alive: m.alive, Log: cfg.Log,
 		Warm: func(nodes int) time.Duration { return (ReportPace(nodes) + 4) * cfg.Tuning.Alive }})
 	m.outside = outside.New(outside.Config{Network: cfg.Outside, Read: m.fsm.read, Changed: m.fsm.next, Propose: m.Propose,
@@ -440,6 +443,7 @@ func (m *Manager) lead(ctx context.Context) {
 	wg.Go(func() { m.keepVoters(ctx) })
 	wg.Go(func() { m.keepGossipKeys(ctx) })
 	wg.Go(func() { m.keepEncryption(ctx) })
+	wg.Go(func() { m.conversions.Lead(ctx) })
 	wg.Go(func() { m.keepRoots(ctx) })
 	wg.Go(func() { m.certificates.Run(ctx) })
 	wg.Wait()

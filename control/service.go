@@ -126,7 +126,9 @@ func (s *service) ListNetworks(_ context.Context, req *connect.Request[shoalv1.L
 	err := s.read(func(st *state.State) error {
 		ns, err := pick(req.Msg.Refs, st.Networks, st.Network)
 		for _, n := range ns {
-			resp.Networks = append(resp.Networks, api.Network(n))
+			out := api.Network(n)
+			out.EncryptingWaits = s.m.conversions.Network(st, n)
+			resp.Networks = append(resp.Networks, out)
 		}
 		return err
 	})
@@ -644,6 +646,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	s.m.halts(r.Node, r.Halting)
 	s.m.hearAddresses(known, r.GetAddresses()) // first, or Watch would show its old report as up to date
 	s.m.follows(r.Node, r.Applied)
+	s.m.conversions.Hear(r.Node, r.Applied, r.GetEncryptingWaits())
 	s.m.failing(r.Node, bounded(r.Faults))
 	s.m.finds(r.Node, r.Findings)
 	s.m.outside.Hear(r.Node, r.GetReachedBackends())

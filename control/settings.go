@@ -28,6 +28,9 @@ func (s *service) ShowCluster(
 		set := st.Settings()
 		key, _ := st.UnlockKey()
 		resp.Cluster, resp.Autolock = clusterInfo(c), new(key != "")
+		if step := st.Encryption().All; step != spec.EncryptDone {
+			resp.Encrypting, resp.EncryptingWaits = step, s.m.conversions.Cluster(st)
+		}
 		resp.Settings = &shoalv1.ClusterSettings{
 			TaskHistory: new(set.History()), SnapshotEntries: set.SnapshotEntries, TrailingEntries: set.TrailingEntries,
 			Docker: set.Docker, Version: set.Version, UpdatedMs: set.Updated,

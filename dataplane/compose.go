@@ -164,7 +164,7 @@ func compose(in inputs) *spec.View {
 				// A bridge network exists on one node only.
 				// An encrypted one exists only on nodes with WireGuard.
 				for _, id := range s.Ingresses() {
-					if n, ok := in.assigned.Network(id); ok && (n.Node == "" || n.Node == in.self) && (!n.Encrypted || in.underlay.EncryptionPort != 0) {
+					if n, ok := in.assigned.Network(id); ok && (n.Node == "" || n.Node == in.self) && (!n.SendsEncrypted() || in.underlay.EncryptionPort != 0) {
 						present[n.ID] = true
 					}
 				}

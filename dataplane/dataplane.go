@@ -241,6 +241,14 @@ func (d *Dataplane) awaitBalancer(ctx context.Context) {
 // Planes returns the planes that run, the overlay first.
 func (d *Dataplane) Planes() []Plane { return d.planes }
 
+// BypassFailed returns the failures of the fast path. Its host bypass may still run where it should have ended.
+func (d *Dataplane) BypassFailed() []reconcile.ObjectStatus {
+	if d.FastPath == nil {
+		return nil
+	}
+	return d.FastPath.Failed()
+}
+
 // View returns the newest View as the load balancers get it, or nil if there is none yet.
 func (d *Dataplane) View() *spec.View { return d.view.Load() }
 

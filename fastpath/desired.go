@@ -58,7 +58,7 @@ func Desired(v *spec.View) State {
 	for _, n := range v.Networks {
 		w := Network{Netns: spec.OverlayNetns(v.Instance, n), Name: n.Name, Fast: Eligible(n), Policed: v.Policed(n.ID), Sockets: maySocket(n)}
 		// The bypass sends plain text, and needs the egress link.
-		w.Bypass = w.Fast && !n.Encrypted && !n.Internal && n.Driver != spec.DriverBridge && v.Underlay.Addr.Is4()
+		w.Bypass = w.Fast && !n.UsesWireGuard() && !n.Internal && n.Driver != spec.DriverBridge && v.Underlay.Addr.Is4()
 		if w.Bypass {
 			s.Underlay = netip.AddrPortFrom(v.Underlay.Addr, uint16(v.Underlay.VXLANPort))
 		}

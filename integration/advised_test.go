@@ -14,7 +14,7 @@ import (
 // death of the node that holds the address. The underlay has the smallest MTU, and the last node gets another address.
 func TestAdvisedSetUp(t *testing.T) {
 	if !inVM {
-		t.Skip("needs IPVS and WireGuard: runs in the guest")
+		t.Skip("needs IPVS: runs in the guest")
 	}
 	s := own(t, "advised", lab.Options{Nodes: 3, Managers: 1, MTU: 1280})
 	_, vxlan, wireguard := s.tap("", false)

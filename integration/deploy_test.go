@@ -161,7 +161,7 @@ networks: {one: {ipam: {config: [{subnet: 10.88.0.0/24}]}}, two: {ipam: {config:
 		f.Errorf("an error follows from another: %s", out)
 	}
 	f.write("services: {old: *web}\nnetworks: {default: {internal: true, driver_opts: {encrypted: ''}}}")
-	f.refused("", "network refusals_default differs from the file (internal: false -> true; encrypted: false -> true)")
+	f.refused("", "network refusals_default differs from the file (internal: false -> true)")
 	f.write("services: {a: *web, b: {<<: *web, depends_on: {a: {condition: service_completed_successfully}}}}")
 	f.refused("", "is restarted whenever it ends")
 	f.write("services: {OLD: *web}") // the managers refuse it beside old

@@ -94,20 +94,28 @@ func (s site) tap(text string, all bool) (plain, vxlan, wireguard *atomic.Int64)
 }
 
 // TestEncryptedTraffic is the short form of TestEncryptedNetwork: requests between two nodes are answered, and
-// the underlay sees only WireGuard.
+// the underlay sees only WireGuard. One network is encrypted from its start, and one later. The second node has
+// WireGuard in userspace, and in the guest the first has the kernel's.
 func TestEncryptedTraffic(t *testing.T) {
-	if !inVM {
-		t.Skip("needs WireGuard: runs in the guest")
-	}
 	s := own(t, "wg", lab.Options{Nodes: 2, Managers: 1})
-	plain, vxlan, wireguard := s.tap("Host: web", false)
+	s.Args = append(s.Args, "--wireguard", "userspace")
+	s.restartAgent("node2")
 	s.ok("node1", "shoal net create --opt encrypted app")
-	s.whoami("web", 1, "--network app --constraint node.hostname==node2")
-	out := s.ok("node1", "shoal run --rm --node node1 --network app -- %s/load -n 10 -timeout %s http://web/",
-		bin, slow(2*time.Second))
-	s.fair("on an encrypted network", s.parseLoad(out), 1)
+	s.ok("node1", "shoal net create later")
+	s.whoami("web", 1, "--network app --network later --constraint node.hostname==node2")
+	s.ok("node1", "shoal run -d --name c1 --node node1 --network app --network later -- sleep 1d")
+	s.ok("node1", "shoal net update --opt encrypted --timeout %s later", slow(time.Minute))
+	plain, vxlan, wireguard := s.tap("Host: web", false)
+	for _, network := range []string{"app", "later"} {
+		s.fair("on network "+network, s.inTask("c1", "-n 10 -timeout %s http://web.%s/", slow(2*time.Second), network), 1)
+	}
 	if p, v, w := plain.Load(), vxlan.Load(), wireguard.Load(); p+v > 0 || w == 0 {
 		t.Errorf("the underlay saw %d readable requests, %d packets of VXLAN and %d of WireGuard", p, v, w)
+	}
+	for node, kind := range map[string]string{"node1": "in the kernel", "node2": "in userspace"} {
+		if out := s.ok(node, "shoal info"); !strings.Contains(out, "WireGuard "+kind) && (inVM || node == "node2") {
+			t.Errorf("%s should have WireGuard %s: %s", node, kind, out)
+		}
 	}
 }
 
@@ -116,9 +124,7 @@ func TestEncryptedTraffic(t *testing.T) {
 // back. Connections survive a rotation.
 func TestEncryptedNetwork(t *testing.T) {
 	long(t)
-	if !inVM {
-		t.Skip("needs WireGuard: runs in the guest")
-	}
+	t.Parallel()
 	t.Run("one network, IPv4", func(t *testing.T) { encryptedNetwork(t, lab.IPv4, false) })
 	t.Run("all networks, IPv6", func(t *testing.T) { encryptedNetwork(t, lab.IPv6, true) })
 }

@@ -33,7 +33,7 @@ func (s *State) members(v *spec.View, m *Memo) {
 			vnis = append(vnis, n.VNI)
 		}
 	}
-	if hasOverlay(v) && !v.EncryptAll {
+	if hasOverlay(v) && !v.ProbeNetwork().Encrypted {
 		vnis = append(vnis, spec.PathNetwork.VNI)
 	}
 	if relay := v.RelayNetwork(); len(v.Addresses) > 0 && !relay.Encrypted {
@@ -58,7 +58,8 @@ func (s *State) members(v *spec.View, m *Memo) {
 	under := Underlay{Addr: v.Underlay.Addr, Peers: Join(peers)}
 	s.Add(under)
 	if v.Complete {
-		s.Add(Members{Table: MembersTable(v.Instance), Port: v.Underlay.VXLANPort, Peers: under.Peers, VNIs: Join(vnis), Agents: m.agents(v, agents)})
+		s.Add(Members{Table: MembersTable(v.Instance), Port: v.Underlay.VXLANPort, Peers: under.Peers, VNIs: Join(vnis), Agents: m.agents(v, agents),
+			Converts: v.Encryption.Converts})
 	}
 }
 
@@ -347,11 +348,15 @@ const PathOwner = "VXLAN probes failed"
 // path adds the namespace by which nodes probe the data path, while there is any:
 // each has its router's address there, which the kernel answers for.
 func (s *State) path(v *spec.View, self spec.Peer) {
-	if !hasOverlay(v) {
-		return
+	if hasOverlay(v) {
+		s.probes(v, self, v.ProbeNetwork(), objects.Owner{Kind: PathOwner})
 	}
-	n := s.network(v, self, pathNetwork(v))
-	s.Owners[n.ns] = objects.Owner{Kind: PathOwner}
+}
+
+// probes adds a network on which each node has its router's address.
+func (s *State) probes(v *spec.View, self spec.Peer, network spec.Network, owner objects.Owner) {
+	n := s.network(v, self, network)
+	s.Owners[n.ns] = owner
 	me := spec.RouterAddr(self.Number)
 	s.Add(Addr{Netns: n.ns, Dev: "lo", Prefix: host(me)})
 	s.Add(Route{Netns: n.ns, Dst: spec.RouterPrefix, Dev: VXLANDev, Src: me})

@@ -1,6 +1,7 @@
 package overlay
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -100,8 +101,14 @@ func (s State) Resolve(have State) State {
 			out.Add(o)
 		case WireGuard:
 			hw, _ := have.Get(k).(WireGuard)
-			auto(&o.MTU, &o.Less, hw.MTU)
+			if auto(&o.MTU, &o.Less, hw.MTU); o.Addr6.IsValid() { // WireGuard's own packets are fragmented then
+				o.MTU = spec.Network{Subnets: []netip.Prefix{o.Addr6}}.DeviceMTU(o.MTU)
+			}
 			out.Add(o)
+		case Secrecy:
+			if had, ok := have.Get(k).(Secrecy); ok && !s.Complete {
+				out.Add(o.keeping(had))
+			}
 		}
 	}
 	return out
@@ -118,7 +125,7 @@ func replaces(want, have Object) bool {
 	switch w := want.(type) {
 	case VXLAN:
 		h, ok := have.(VXLAN)
-		return !ok || h.Broken || h.VNI != w.VNI || h.Local != w.Local || h.Port != w.Port || h.Network != w.Network
+		return !ok || h.Broken || !h.Becomes(w) || h.Network != w.Network
 	case Egress:
 		h, ok := have.(Egress)
 		return !ok || h.Broken || h.Netns != w.Netns || h.Network != w.Network

@@ -27,8 +27,13 @@ func EncryptedTable(instance string) string { return instance + reserved.TableEn
 // is there before the first packet.
 type Secrecy struct {
 	Table string
-	Port  int    // UDP, of VXLAN
-	Fault string // observed only
+	Port  int // UDP, of VXLAN
+	// Converts is set if the cluster has converted networks, whose VNIs don't show that they are encrypted. Converted
+	// then lists those that may pass WireGuard, and Closed those of them that must; see [Join].
+	Converts          bool
+	Converted, Closed string
+	V6                bool   // they use spec.EncryptedPrefix6
+	Fault             string // observed only
 }
 
 // WireGuard is a device for one generation of keys. The Dataplane makes its private key.
@@ -37,6 +42,7 @@ type WireGuard struct {
 	Generation uint64
 	Port       int          // UDP
 	Addr       netip.Prefix // this node's inside, and all nodes'
+	Addr6      netip.Prefix // the same in spec.EncryptedPrefix6; invalid: none
 	MTU        int          // bytes; wanted: 0 for the underlay's less the overhead
 	Less       int          // wanted only: see VXLAN.Less
 	Fault      string       // observed only: mendable in place
@@ -50,6 +56,7 @@ type WGPeer struct {
 	Public   [spec.EncryptionKeySize]byte
 	Endpoint netip.AddrPort // on the underlay; observed: the wanted one, too, if the peer is heard from elsewhere
 	Addr     netip.Addr     // inside
+	Addr6    netip.Addr     // see WireGuard.Addr6
 	// Alive: the session is kept up, because a network here has tasks there. So the first
 	// packet to new keys needn't wait for a handshake.
 	Alive bool
@@ -94,7 +101,11 @@ func (o WireGuard) order() string { return o.Dev }
 func (o WGPeer) order() string    { return fmt.Sprintf("%s %s %x", o.Dev, o.Addr, o.Public) }
 
 func (o Secrecy) String() string {
-	return fmt.Sprintf("table %s that keeps encrypted networks on UDP port %d to WireGuard%s", o.Table, o.Port, fault(o.Fault))
+	s := fmt.Sprintf("table %s that keeps encrypted networks on UDP port %d to WireGuard", o.Table, o.Port)
+	if o.Converts {
+		s += fmt.Sprintf("; converted VNIs %s; closed %s", o.Converted, o.Closed)
+	}
+	return s + fault(o.Fault)
 }
 
 func (o WireGuard) String() string {
@@ -116,20 +127,20 @@ func (s *State) encryption(v indexed, self spec.Peer) {
 	if !v.Encryption.On() {
 		return
 	}
-	s.Add(Secrecy{Table: EncryptedTable(v.Instance), Port: v.Underlay.VXLANPort})
+	s.Add(secrecy(v.View))
 	if v.Underlay.EncryptionPort == 0 {
 		return
 	}
-	all, some := false, false
+	all, some := v.ProbeNetwork().UsesWireGuard(), false
 	for _, n := range v.Networks {
-		all, some = all || n.Encrypted && published(v.View, n.ID), some || n.Encrypted
+		all, some = all || n.UsesWireGuard() && published(v.View, n.ID), some || n.UsesWireGuard()
 	}
 	// talks reports whether this node exchanges packets with another.
 	talks := func(node string) bool {
 		return some && slices.ContainsFunc(v.endpoints[:], func(r *spec.Roster) bool {
 			return slices.ContainsFunc(r.On(node), func(e *spec.Endpoint) bool {
 				n, ok := v.Network(e.Network)
-				return ok && n.Encrypted
+				return ok && n.UsesWireGuard()
 			})
 		})
 	}
@@ -139,7 +150,7 @@ func (s *State) encryption(v indexed, self spec.Peer) {
 		}
 		dev := WireGuardDev(g)
 		s.Add(WireGuard{Dev: dev, Generation: g, Port: v.Underlay.EncryptionPort + int(g%spec.MaxEncryptionKeys), Addr: spec.EncryptedAddr(self.Number, g),
-			Less: spec.WireGuardOverhead(v.Underlay.Addr) - spec.VXLANOverhead(v.Underlay.Addr)})
+			Addr6: inside6(v.View, self.Number, g), Less: spec.WireGuardOverhead(v.Underlay.Addr) - spec.VXLANOverhead(v.Underlay.Addr)})
 		s.PortOwners[dev] = objects.Owner{Kind: objects.Node}
 		for _, p := range v.Peers {
 			k, ok := p.Keys.Of(g)
@@ -147,26 +158,22 @@ func (s *State) encryption(v indexed, self spec.Peer) {
 				continue
 			}
 			s.Add(WGPeer{Dev: dev, Public: k.Public, Endpoint: netip.AddrPortFrom(p.Addr, uint16(k.Port)), Addr: spec.EncryptedAddr(p.Number, g).Addr(),
-				Alive: p.Routed() && (all || v.EncryptAll || talks(p.ID))})
+				Addr6: inside6(v.View, p.Number, g).Addr(), Alive: p.Routed() && (all || talks(p.ID))})
 		}
 	}
 }
 
-// source returns the source address of a network's packets; invalid: that of the way to the
+// source returns the source address of a network's packets; invalid or unspecified: that of the way to the
 // receiver, which changes with the keys.
 func source(v *spec.View, n spec.Network) netip.Addr {
-	if n.Encrypted {
-		return netip.Addr{}
+	switch {
+	case !n.SendsEncrypted():
+		return v.Underlay.Addr
+	case n.Converted && v.Underlay.Addr.Is6():
+		return netip.IPv6Unspecified() // makes it a device of IPv6
 	}
-	return v.Underlay.Addr
+	return netip.Addr{}
 }
 
 // Keys returns the public keys of the devices that were observed, as a node announces them.
 func (s State) Keys() []spec.EncryptionKey { return s.PublicKeys.Keys() }
-
-// pathNetwork is spec.PathNetwork, encrypted if all networks are.
-func pathNetwork(v *spec.View) spec.Network {
-	n := spec.PathNetwork
-	n.Encrypted = v.EncryptAll
-	return n
-}

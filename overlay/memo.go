@@ -48,6 +48,7 @@ func (m *Memo) Update(v *spec.View, changed spec.Change, networks map[string]boo
 	now := index(v)
 	s.encryption(now, self)
 	s.path(v, self)
+	s.trial(v, self)
 	s.members(v, m)
 
 	before := m.nets

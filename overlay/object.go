@@ -135,7 +135,9 @@ type Members struct {
 	VNIs  string // of the networks here: packets of others' VXLANs are not ours to judge
 	// Agents are the addresses and ports where nodes' agents listen, see [Join].
 	Agents string
-	Fault  string // observed only
+	// Converts is set if packets with these VNIs may also come through WireGuard. See Secrecy.
+	Converts bool
+	Fault    string // observed only
 }
 
 // Guard lets packets with source Addr in from Dev; others are dropped.

@@ -129,7 +129,7 @@ declare -A topics=(
   [data]='data datamembers dataunpinned stableclusters'
   [docker]='differential docker dockernode dockerterminal'
   [faults]='calm chaos files large names readdress service'
-  [network]='attack causes compare fastpath firewalladvice flood multicast outside scenes sceneupgrade sockets stable'
+  [network]='attack causes compare encrypted encryptlater fastpath firewalladvice flood multicast outside scenes sceneupgrade sockets stable'
   [routes]='canary proxy routecerts routeorders'
   [door]='door'
 )
@@ -203,7 +203,7 @@ tests_calling() {
   awk -v call=$'\t'"$1" '/^func / { name = $2; sub(/\(.*/, "", name) } $0 == call && name ~ /^Test/ { print name }' "${@:2}"
 }
 
-# --- Tests in QEMU guests, for what this machine's kernel may lack: IPVS, SCTP, WireGuard, NFS and AppArmor.
+# --- Tests in QEMU guests, for what this machine's kernel may lack: IPVS, SCTP, its own WireGuard, NFS and AppArmor.
 # A job is DIRECTORY:TESTS[:SUBTESTS]. TESTS are names, a pattern with [], or nothing for all. SUBTESTS is a pattern.
 
 suite_vm() {
@@ -229,8 +229,7 @@ suite_vm-long() {
       slow guests vm-long \
         'integration:TestIPVSUnderLoad TestAKilledReplicaIsReplaced TestRequests' \
         -- \
-        'integration:TestEncryptedNetwork TestCanaryIPVS' \
-        'overlay/vxlan:TestEncrypted';;
+        'integration:TestCanaryIPVS';;
     rest)
       slow guests vm-long \
         'integration:TestLimits TestContainersInGuest TestMulticast TestBackendsOutside TestLANInGuest' \
@@ -257,7 +256,7 @@ suite_kernels() {
           'integration:TestDefaults' 'integration:TestFullConntrack' -- 'integration:TestFastPathChangesOnlySpeed';;
       fast) slow guests "kernel-$kernel" 'fastpath/tc:Test[A-P].*' -- 'fastpath/tc:Test[^A-P].*';;
       rest)
-        slow guests "kernel-$kernel" 'vip/ipvs' 'overlay/vxlan:TestKernelConforms TestDropsAreCounted TestEncrypted' -- \
+        slow guests "kernel-$kernel" 'vip/ipvs' 'overlay/vxlan:TestKernelConforms TestDropsAreCounted TestEncrypted TestConverted' -- \
           "ingress/nft:$ingress_tests:^ipvs\$";;
       *) echo "test: unknown part kernels:$kernel/$part: use cluster, fast or rest" >&2; false;;
     esac || return; done

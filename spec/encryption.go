@@ -38,6 +38,14 @@ type Encryption struct {
 	Use    uint64 `json:"use,omitempty" level:"6"`    // the one that nodes send with
 	Newest uint64 `json:"newest,omitempty" level:"6"` // at most Use + 1
 	Since  int64  `json:"since,omitempty" level:"6"`  // when Use or Newest last changed; Unix milliseconds
+	// Converts is set if a network is Converted.
+	Converts bool `json:"converts,omitempty" level:"20"`
+	// PlainRelay is set while the keys are only for networks that send plain packets. See View.RelayNetwork.
+	PlainRelay bool `json:"plain_relay,omitempty" level:"20"`
+	// All is the step of a cluster that began unencrypted, and encrypts all networks: EncryptAccept to EncryptDone.
+	// AllVersion is the Raft index of that step.
+	All        string `json:"all,omitempty" level:"20"`
+	AllVersion uint64 `json:"all_version,omitempty" level:"20"`
 }
 
 // On reports whether the cluster has encrypted networks.
@@ -132,21 +140,21 @@ func EncryptedAddr(number int, generation uint64) netip.Prefix {
 
 // EncryptedNode returns the number of the node that has an address inside of WireGuard.
 func EncryptedNode(a netip.Addr) (number int, ok bool) {
-	if !EncryptedPrefix.Contains(a) {
+	if !EncryptedPrefix.Contains(a) && !EncryptedPrefix6.Contains(a) {
 		return 0, false
 	}
-	b := a.As4()
-	number = int(b[2]&63)<<8 | int(b[3])
-	return number, b[2] < 128 && number >= 1 && number <= MaxNodes
+	b := a.As16()
+	number = int(b[14]&63)<<8 | int(b[15])
+	return number, b[14] < 128 && number >= 1 && number <= MaxNodes
 }
 
 // EncryptedVNI and a network's VNI are the number that its packets have if it is encrypted. So
-// one rule tells them from others, whichever networks there are.
+// one rule tells them from others, whichever networks there are. A Converted network keeps its number.
 const EncryptedVNI = 0x530000
 
 // WireVNI is the VXLAN network identifier in the network's packets.
 func (n Network) WireVNI() uint32 {
-	if n.Encrypted {
+	if n.Encrypted && !n.Converted {
 		return EncryptedVNI | n.VNI
 	}
 	return n.VNI
@@ -164,6 +172,9 @@ func WireGuardOverhead(a netip.Addr) int {
 // Overhead is what the way to other nodes adds to a packet of the network, in bytes. a is an
 // underlay address.
 func (n Network) Overhead(a netip.Addr) int {
+	if n.Converted {
+		return VXLANOverhead(a) + WireGuardOverhead(a)
+	}
 	if n.Encrypted {
 		return VXLANOverhead4 + WireGuardOverhead(a)
 	}

@@ -67,6 +67,11 @@ type Network struct {
 	// Encrypted: its packets leave a node only through WireGuard. A node without WireGuard
 	// gets no task of it.
 	Encrypted bool `json:"encrypted,omitempty" level:"6"`
+	// Encrypting is the step of a network that is turning encryption on, like EncryptAccept. Encrypted is set with
+	// the last step.
+	Encrypting string `json:"encrypting,omitempty" level:"20"`
+	// Converted is set from the first of these steps on. Such a network keeps its VXLAN devices, and so its WireVNI.
+	Converted bool `json:"converted,omitempty" level:"20"`
 	// Reserved are addresses that no task gets, by names that the user chose.
 	Reserved map[string]netip.Addr `json:"reserved,omitempty" level:"10"`
 	// IPAMOptions are only kept, for Docker's clients.

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,7 +91,11 @@ func (d *deployment) prepare(ctx context.Context) (err error) {
 		case "node":
 			_, err = d.c.Control.UpdateNode(ctx, connect.NewRequest(&shoalv1.UpdateNodeRequest{Ref: ch.Name, SetLabels: d.labels[ch.Name].Labels}))
 		case "network":
-			err = d.makeNetwork(ctx, networks[ch.Name])
+			if ch.Action == Update {
+				err = d.encryptNetwork(ctx, ch.Name)
+			} else {
+				err = d.makeNetwork(ctx, networks[ch.Name])
+			}
 		default:
 			err = d.makeBlob(ctx, ch, blobs[object{ch.Kind, ch.Name}])
 		}
@@ -128,6 +133,15 @@ func (d *deployment) makeNetwork(ctx context.Context, n networkRequest) error {
 	}
 	_, err = d.c.CreateNetwork(ctx, req)
 	return err
+}
+
+// encryptNetwork turns encryption on. It waits also with Detach, because the file's services may rely on it.
+func (d *deployment) encryptNetwork(ctx context.Context, name string) error {
+	id, err := d.c.EncryptNetwork(ctx, name, false)
+	if err != nil {
+		return err
+	}
+	return d.c.AwaitNetworkEncrypted(ctx, id, cmp.Or(d.Timeout, client.EncryptWait))
 }
 
 func (d *deployment) makeBlob(ctx context.Context, ch Change, b Blob) (err error) {

@@ -103,7 +103,7 @@ func (p *Plan) steps(now cluster) (steps []*shoalv1.Change, of []int, err error)
 		add := func(step *shoalv1.Change) { steps, of = append(steps, step), append(of, i) }
 		key := object{ch.Kind, ch.Name}
 		switch {
-		case ch.Action == Keep || ch.Action == Skip || ch.Kind == "node":
+		case ch.Action == Keep || ch.Action == Skip || ch.Kind == "node" || ch.Kind == "network" && ch.Action == Update:
 		case ch.Kind == "network":
 			req, err := p.networkRequest(networks[ch.Name])
 			if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// network plans for a network of the files. Networks can't be changed, so one that exists must
-// be as the files say.
+// network plans for a network of the files. Networks can't be changed, except to turn encryption on, so one that
+// exists must be as the files say.
 func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 	ch, err := p.existing("network", n.Name, is != nil, is.GetLabels())
 	if is != nil && p.settings.Import {
@@ -41,7 +41,16 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 	if err != nil {
 		return ch, fmt.Errorf("network %s: %w", n.Name, err)
 	}
+	if encrypts(is, want) {
+		ch.Action, ch.Fields = Update, []string{"encrypted: false -> true"}
+	}
 	return ch, p.keepNetwork(n, is, want)
+}
+
+// encrypts reports whether a request turns encryption on for a network, or has to wait for that.
+func encrypts(is *shoalv1.Network, want *shoalv1.CreateNetworkRequest) bool {
+	encrypted, _, _ := spec.ParseEncrypted(want.Options)
+	return encrypted && is.Driver == spec.DriverOverlay && (!is.Encrypted || is.Encrypting != "")
 }
 
 // keepNetwork fails if an existing network works differently than the files say. It warns of what has no such effect.
@@ -133,7 +142,7 @@ func networkDifferences(is *shoalv1.Network, want *shoalv1.CreateNetworkRequest)
 	differ("icc", spec.Network{Options: is.Options}.ICC(), spec.Network{Options: want.Options}.ICC())
 	// A cluster may encrypt all networks, whether they ask for it or not.
 	asked, _, _ := spec.ParseEncrypted(is.Options)
-	if encrypted, given, _ := spec.ParseEncrypted(want.Options); given || asked {
+	if encrypted, given, _ := spec.ParseEncrypted(want.Options); (given || asked) && !encrypts(is, want) {
 		differ("encrypted", is.Encrypted, encrypted)
 	}
 	if !want.Unattachable {

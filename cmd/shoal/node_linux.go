@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/cni"
 	names "github.com/shoalnet/shoal/internal/names/process"
 	proxy "github.com/shoalnet/shoal/internal/proxy/process"
+	"github.com/shoalnet/shoal/internal/wguser"
 	"github.com/shoalnet/shoal/runtime/attached"
 	"github.com/shoalnet/shoal/runtime/container"
 )
@@ -33,6 +34,9 @@ func runHelper() {
 		os.Exit(code)
 	}
 	if handled, code := names.Dispatch(os.Args); handled {
+		os.Exit(code)
+	}
+	if handled, code := wguser.Dispatch(os.Args); handled {
 		os.Exit(code)
 	}
 	socket := cmp.Or(os.Getenv("SHOAL_SOCKET"), cli.DefaultSocket)

@@ -73,6 +73,7 @@ type Command struct {
 	UpdateTask *UpdateTask `json:"update_task,omitempty" level:"5"`
 
 	SetEncryption *SetEncryption `json:"set_encryption,omitempty" level:"6"`
+	Convert       *Convert       `json:"convert,omitempty" level:"20"`
 
 	UpdateProxy        *UpdateProxy        `json:"update_proxy,omitempty" level:"11"`
 	ChangeCertificates *ChangeCertificates `json:"change_certificates,omitempty" level:"11"`
@@ -99,7 +100,7 @@ type Cluster struct {
 	SubnetSize   int            `json:"subnet_size"`    // prefix length of IPv4 subnets cut from Pools; 0: 24. IPv6 subnets are /64.
 	DataPathPort int            `json:"data_path_port"` // UDP port of VXLAN; 0: 4789
 	Created      int64          `json:"created"`        // Unix milliseconds
-	// Encrypt: all overlay networks are encrypted.
+	// Encrypt: all overlay networks are encrypted. Convert can set it later.
 	Encrypt bool `json:"encrypt,omitempty" level:"6"`
 }
 

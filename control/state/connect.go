@@ -269,7 +269,10 @@ func (s *State) onNode(what string, n *node, nets []spec.NetworkAttachment) erro
 		if _, numbered := spec.IfaceNumber(a.Iface); a.Iface != "" && !numbered && min(n.Level, s.rules) < levelAttach {
 			return failf(ErrLevel, "task %s: interface %s needs node %s and all managers at feature level %d: upgrade Shoal there, or use eth0 to eth%d", what, a.Iface, n.Name, levelAttach, spec.MaxIface)
 		}
-		if w.Encrypted && !n.Encrypts {
+		if w.Converted && n.Level < spec.LevelConversion {
+			return failf(ErrLevel, "task %s: network %s was encrypted after its creation, which needs node %s at feature level %d: upgrade Shoal there", what, w.Name, n.Name, spec.LevelConversion)
+		}
+		if w.UsesWireGuard() && !n.Encrypts {
 			return failf(ErrInvalid, "task %s: network %s is encrypted, and node %s has no WireGuard%s", what, w.Name, n.Name, reason(n.EncryptsWhy))
 		}
 	}

@@ -20,13 +20,16 @@ func (s *State) encrypt(n *spec.Network) error {
 	if err != nil {
 		return err
 	}
-	n.Encrypted = asked
+	n.Encrypted, n.Encrypting, n.Converted = asked, "", false
+	all := s.Encryption().All
 	switch {
 	case asked && n.Driver == spec.DriverBridge:
 		return fmt.Errorf("driver %s is for one node, so there is nothing to encrypt: omit the option %s", n.Driver, spec.OptEncrypted)
-	case n.Driver == spec.DriverBridge || n.OnLAN() || !s.cluster.Encrypt:
+	case n.Driver == spec.DriverBridge || n.OnLAN() || !s.cluster.Encrypt && all == "":
 	case given && !asked:
 		return errors.New("this cluster encrypts all networks ('shoal init --encrypt')")
+	case !asked && all == spec.EncryptAccept: // it isn't known yet whether WireGuard works
+		n.Encrypting, n.Converted = all, true
 	default:
 		n.Encrypted = true
 	}
@@ -35,8 +38,10 @@ func (s *State) encrypt(n *spec.Network) error {
 
 // beginEncryption has the nodes make their first keys, if they have none.
 func (s *State) beginEncryption(now int64) {
-	if t := s.trust.clone(); t != nil && !t.Encryption.On() {
-		t.Encryption = spec.Encryption{Keep: 1, Use: 1, Newest: 1, Since: now}
+	if t := s.trust.clone(); t != nil && (!t.Encryption.On() || t.Encryption.PlainRelay) {
+		if t.Encryption.PlainRelay = false; !t.Encryption.On() {
+			t.Encryption = spec.Encryption{Keep: 1, Use: 1, Newest: 1, Since: now}
+		}
 		s.trust, s.changed = t, s.index
 	}
 }
@@ -96,7 +101,7 @@ func reason(why string) string {
 // encryptionRule is the rule that a task's encrypted networks bring.
 func (s *State) encryptionRule(nets []spec.NetworkAttachment) (rule, bool) {
 	for _, a := range nets {
-		if n := s.networks[a.Network]; n != nil && n.Encrypted {
+		if n := s.networks[a.Network]; n != nil && n.SendsEncrypted() {
 			return rule{name: encryptionRulePrefix + n.Name + " needs", needs: needsWireGuard, mend: "run 'modprobe wireguard' on a node", fits: func(n spec.Node) bool { return n.Encrypts }}, true
 		}
 	}

@@ -101,11 +101,13 @@ func (s *State) specLevel(sp spec.ServiceSpec) int {
 }
 
 // netLevel is the level that a node must have for tasks on these networks: older ones would let
-// pass what a network's policy denies, drop its multicast, or not know its driver.
+// pass what a network's policy denies, drop its multicast, or not know its driver or its VNI.
 func (s *State) netLevel(nets []spec.NetworkAttachment) (level int) {
 	for _, a := range nets {
 		switch n := s.networks[a.Network]; {
 		case n == nil:
+		case n.Converted:
+			level = max(level, spec.LevelConversion)
 		case n.OnLAN():
 			level = max(level, spec.LevelLAN)
 		case n.MulticastRate() > 0:

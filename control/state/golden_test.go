@@ -261,6 +261,9 @@ func everyKind(c *cluster) {
 		outside.Backends = []string{"192.0.2.7:5432"}
 		c.observe(c.service(outside).ID, func(o *spec.Outside) { o.Servers[0].Health = spec.BackendUp })
 	}
+	if c.level >= 20 {
+		refuse(Command{Convert: &Convert{Network: "nosuch"}})
+	}
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {

@@ -598,6 +598,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.certificates.change(c.ChangeCertificates)
 	case c.SetEncryption != nil:
 		return s.setEncryption(c.SetEncryption)
+	case c.Convert != nil:
+		return s.Conversions().apply(c.Convert)
 	case c.ReportVolumes != nil:
 		return s.volumes.report(c.ReportVolumes)
 	case c.MoveVolume != nil:

@@ -10,7 +10,9 @@ version: "3.8"
 x-node: &node
   image: shoal-node
   init: true
-  # Namespaces, mounts and devices of the network are made in the container; it gets no device of the machine.
+  # Namespaces, mounts and devices of the network are made in the container; its only device of the machine is for
+  # encrypted networks, where the kernel has no WireGuard.
+  devices: ["/dev/net/tun"]
   cap_add: [ALL]
   cap_drop: [SYS_RESOURCE]
   security_opt: ["seccomp=unconfined", "apparmor=unconfined"]

@@ -141,6 +141,10 @@ func detailOf(request any) string {
 		return r.Name
 	case *shoalv1.SetAutolockRequest:
 		return fmt.Sprint("autolock=", r.On)
+	case *shoalv1.EncryptNetworkRequest:
+		return fmt.Sprint("encrypted=", !r.Cancel)
+	case *shoalv1.EncryptClusterRequest:
+		return fmt.Sprint("encrypt=", !r.Cancel)
 	case *shoalv1.AdoptRequest:
 		return fmt.Sprintf("with %d containers and %d networks", len(r.Tasks), len(r.Networks))
 	case *shoalv1.KillRequest:

@@ -45,6 +45,7 @@ var table = map[string]Call{
 
 	"Control/CreateNetwork":     {Managers, normal, deploy, "network create", Audited | Creates | Solo},
 	"Control/RemoveNetwork":     {Managers, normal, deploy, "network remove", Audited | Solo},
+	"Control/EncryptNetwork":    {Managers, normal, deploy, "network update", Audited},
 	"Control/ConnectNetwork":    {Managers, normal, deploy, "network connect", Audited | Solo},
 	"Control/DisconnectNetwork": {Managers, normal, deploy, "network disconnect", Audited | Solo},
 	"Control/CreateService":     {Managers, normal, deploy, "service create", Audited | Creates},
@@ -76,6 +77,7 @@ var table = map[string]Call{
 	"Control/RotateToken":      {Managers, normal, admin, "token rotate", Audited},
 	"Control/RotateCA":         {Managers, normal, admin, "ca rotate", Audited},
 	"Control/RotateEncryption": {Managers, normal, admin, "network rotate-keys", Audited},
+	"Control/EncryptCluster":   {Managers, normal, admin, "cluster update", Audited},
 	"Control/SetAutolock":      {Managers, normal, admin, "cluster update", Audited},
 	"Control/UnlockKey":        {Managers, normal, admin, "unlock-key", Audited},
 	"Control/SaveSnapshot":     {Managers, normal, admin, "snapshot save", Audited | NodeRetries},

@@ -310,7 +310,7 @@ func (f *Fake) putDevice(op overlay.Op, mtu int) error {
 	}
 	if h, ok := have.(overlay.VXLAN); ok {
 		w := op.Target.(overlay.VXLAN)
-		if h.VNI != w.VNI || h.Local != w.Local || h.Port != w.Port {
+		if !h.Becomes(w) {
 			return fmt.Errorf("can only be replaced: %w", ErrInvalid)
 		}
 	}

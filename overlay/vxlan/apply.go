@@ -263,6 +263,9 @@ func (d *Dataplane) putVXLAN(ctx context.Context, o overlay.VXLAN, replace bool)
 			return err
 		}
 	}
+	if err := d.releaseSource(o, l); err != nil {
+		return err
+	}
 	d.prepareFastPath(ov, l)
 	err = ov.mend(l, o.MTU, o.MAC)
 	if errors.Is(err, unix.EADDRINUSE) {

@@ -15,12 +15,18 @@ import (
 
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/nl/nltest"
+	"github.com/shoalnet/shoal/internal/wguser"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/overlay/overlaytest"
 	"github.com/shoalnet/shoal/spec"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	if handled, code := wguser.Dispatch(os.Args); handled {
+		os.Exit(code)
+	}
+	goleak.VerifyTestMain(m)
+}
 
 // needKernel skips where a kernel test can't run, or fails if SHOAL_TEST_STRICT=1.
 func needKernel(t *testing.T) {
@@ -68,6 +74,8 @@ func run(t testing.TB, line string, args ...any) string {
 
 // machine is a namespace that stands for a host, on a bridge with others.
 type machine struct {
+	wireGuard, runDir string // see Config
+
 	t        testing.TB
 	ns       string
 	instance string
@@ -123,7 +131,7 @@ func (m *machine) dataplane() *Dataplane {
 		m.t.Fatal(err)
 	}
 	m.t.Cleanup(n.Close)
-	return New(Config{Instance: m.instance, HostNetns: m.ns, Notices: n})
+	return New(Config{Instance: m.instance, HostNetns: m.ns, Notices: n, WireGuard: m.wireGuard, WireGuardDir: m.runDir})
 }
 
 // The World of the conformance suite.

@@ -3,7 +3,6 @@ package vxlan
 import (
 	"encoding/binary"
 	"net/netip"
-	"strconv"
 	"strings"
 
 	"github.com/google/nftables"
@@ -75,12 +74,7 @@ func membersRules(o overlay.Members) nft.Ruleset {
 	if v6 {
 		peers.Key = nftables.TypeIP6Addr
 	}
-	vnis := nft.Set{Name: setVNIs, Key: nftables.TypeInteger, Fixed: true}
-	for _, v := range strings.Fields(o.VNIs) {
-		if n, err := strconv.ParseUint(v, 10, 24); err == nil {
-			vnis.Elems = append(vnis.Elems, nft.Key(binary.BigEndian.AppendUint32(nil, uint32(n)<<8)))
-		}
-	}
+	vnis := vniSet(setVNIs, o.VNIs)
 	agents := nft.Set{Name: setAgents, Key: agentType, Fixed: true}
 	if v6 {
 		agents.Key = agent6Type
@@ -99,7 +93,11 @@ func membersRules(o overlay.Members) nft.Ruleset {
 		r(toAgent(unix.IPPROTO_TCP, v6), nft.Because(whyAgent, reject)),
 		r(toAgent(unix.IPPROTO_UDP, v6), nft.Because(whyAgent, reject)),
 	}
-	stranger := r(port, notFrom(setPeers, v6), vniIn(setVNIs), nft.IIFNot(way), nft.Because(whyNoMember, nft.Drop))
+	stranger := r(port, notFrom(setPeers, v6), vniIn(setVNIs), nft.IIFNot(way))
+	if o.Converts { // only nodes can send through WireGuard
+		stranger = r(stranger, nft.IIFNot(overlay.WireGuardPrefix+"*"))
+	}
+	stranger = r(stranger, nft.Because(whyNoMember, nft.Drop))
 	untracked := r(port, vniIn(setVNIs), nft.Notrack)
 	rs.Chains = []nft.Chain{
 		nft.At(reserved.Member, append([]nft.Rule{stranger}, ofTasks...)...),
@@ -155,14 +153,8 @@ func observeMembers(o overlay.Members) (*overlay.Members, error) {
 			peers = append(peers, a.String())
 		}
 	}
-	if keys, _, err = elems(t, setVNIs); err != nil {
+	if o.VNIs, err = readVNIs(t, setVNIs); err != nil {
 		return nil, err
-	}
-	var vnis []uint32
-	for _, k := range keys {
-		if len(k) == 4 {
-			vnis = append(vnis, binary.BigEndian.Uint32(k)>>8)
-		}
 	}
 	if keys, _, err = elems(t, setAgents); err != nil {
 		return nil, err
@@ -173,6 +165,6 @@ func observeMembers(o overlay.Members) (*overlay.Members, error) {
 			agents = append(agents, a.String())
 		}
 	}
-	o.Peers, o.VNIs, o.Agents = overlay.Join(peers), overlay.Join(vnis), overlay.Join(agents)
+	o.Peers, o.Agents = overlay.Join(peers), overlay.Join(agents)
 	return &o, nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -26,13 +27,26 @@ func secrecyTable(name string) nft.TableName {
 func secrecyRules(o overlay.Secrecy) nft.Ruleset {
 	wg := overlay.WireGuardPrefix + "*"
 	ours := r(udpTo(o.Port), encryptedVNI)
-	return nft.Ruleset{Family: nftables.TableFamilyINet, Name: o.Table, Chains: []nft.Chain{
-		nft.At(reserved.OnlyIn, r(ours, nft.IIFNot(wg), nft.Because(whyPlain, nft.Drop)), r(ours, nft.Accept), r(nft.IIF(wg), nft.Because(whyNoVXLAN, nft.Drop))),
-		nft.At(reserved.OnlyOut, r(ours, nft.OIFNot(wg), nft.Because(whyPlain, nft.Drop)), r(ours, nft.Accept), r(nft.OIF(wg), nft.Because(whyNoVXLAN, nft.Drop))),
-		nft.At(reserved.OnlyThrough, r(ours, nft.Because(whyPlain, nft.Drop)), r(nft.IIF(wg), nft.Because(whyNoVXLAN, nft.Drop)), r(nft.OIF(wg), nft.Because(whyNoVXLAN, nft.Drop))),
-		nft.At(reserved.EncryptedIn, r(ours, nft.Notrack)),
-		nft.At(reserved.EncryptedOut, r(ours, nft.Notrack)),
-	}}
+	plain, other := nft.Because(whyPlain, nft.Drop), nft.Because(whyNoVXLAN, nft.Drop)
+	in := []nft.Rule{r(ours, nft.IIFNot(wg), plain), r(ours, nft.Accept)}
+	out := []nft.Rule{r(ours, nft.OIFNot(wg), plain), r(ours, nft.Accept)}
+	untracked := []nft.Rule{r(ours, nft.Notrack)}
+	rs := nft.Ruleset{Family: nftables.TableFamilyINet, Name: o.Table}
+	if o.Converts {
+		rs.Sets = []nft.Set{vniSet(setConverted, o.Converted), vniSet(setClosed, o.Closed)}
+		converted, closed := r(udpTo(o.Port), vniIn(setConverted)), r(udpTo(o.Port), vniIn(setClosed))
+		in = append(in, r(closed, nft.IIFNot(wg), plain), r(converted, nft.Accept))
+		out = append(out, r(closed, nft.OIFNot(wg), plain), r(converted, nft.Accept))
+		untracked = append(untracked, r(converted, nft.Notrack))
+	}
+	rs.Chains = []nft.Chain{
+		nft.At(reserved.OnlyIn, append(in, r(nft.IIF(wg), other))...),
+		nft.At(reserved.OnlyOut, append(out, r(nft.OIF(wg), other))...),
+		nft.At(reserved.OnlyThrough, r(ours, plain), r(nft.IIF(wg), other), r(nft.OIF(wg), other)),
+		nft.At(reserved.EncryptedIn, untracked...),
+		nft.At(reserved.EncryptedOut, untracked...),
+	}
+	return rs
 }
 
 // encryptedVNI matches the first octet of the VNI, after 8 octets of UDP and 4 of VXLAN (RFC
@@ -41,12 +55,15 @@ var encryptedVNI = nft.Of(nft.LoadTransport(1, 12, 1), &expr.Cmp{Op: expr.CmpOpE
 
 // secrecyRoute makes the addresses inside of WireGuard unreachable. The routes of its devices
 // are more specific.
-func secrecyRoute() *netlink.Route {
-	return &netlink.Route{Dst: ipNet(spec.EncryptedPrefix), Type: unix.RTN_UNREACHABLE, Priority: overlay.MetricUnreachable, Protocol: overlay.RouteProtocol}
+func secrecyRoute(inside netip.Prefix) *netlink.Route {
+	return &netlink.Route{Dst: ipNet(inside), Type: unix.RTN_UNREACHABLE, Priority: overlay.MetricUnreachable, Protocol: overlay.RouteProtocol}
 }
 
 // nobody is an address inside of WireGuard that no node has, and no device a route to.
 var nobody = net.IPv4(240, 83, 255, 1)
+
+// nobody6 is nobody in spec.EncryptedPrefix6.
+var nobody6 = append(net.IP(spec.EncryptedPrefix6.Addr().AsSlice()[:14]), 255, 1)
 
 // observeSecrecy reports the table, nil if there is none.
 func (d *Dataplane) observeSecrecy(o overlay.Secrecy) (*overlay.Secrecy, error) {
@@ -57,7 +74,14 @@ func (d *Dataplane) observeSecrecy(o overlay.Secrecy) (*overlay.Secrecy, error) 
 			return err
 		}
 		found, o.Fault = true, secrecyRules(o).Fault(t)
-		return nil
+		if !o.Converts {
+			return nil
+		}
+		if o.Converted, err = readVNIs(secrecyTable(o.Table), setConverted); err != nil {
+			return err
+		}
+		o.Closed, err = readVNIs(secrecyTable(o.Table), setClosed)
+		return err
 	})
 	if err != nil || !found {
 		return nil, err
@@ -66,7 +90,11 @@ func (d *Dataplane) observeSecrecy(o overlay.Secrecy) (*overlay.Secrecy, error) 
 	if err != nil {
 		return nil, err
 	}
-	if rs, err := s.h.RouteGet(nobody); err == nil && len(rs) > 0 {
+	reachable := func(ip net.IP) bool {
+		rs, err := s.h.RouteGet(ip)
+		return err == nil && len(rs) > 0
+	}
+	if reachable(nobody) || o.V6 && reachable(nobody6) {
 		o.Fault = "encrypted networks have a way around WireGuard"
 	}
 	return &o, nil
@@ -80,8 +108,14 @@ func (d *Dataplane) putSecrecy(o overlay.Secrecy) error {
 	if err != nil {
 		return err
 	}
-	if err := s.h.RouteReplace(secrecyRoute()); err != nil {
+	if err := s.h.RouteReplace(secrecyRoute(spec.EncryptedPrefix)); err != nil {
 		return fmt.Errorf("make %s unreachable: %w", spec.EncryptedPrefix, err)
+	}
+	if !o.V6 {
+		return nil
+	}
+	if err := s.h.RouteReplace(secrecyRoute(spec.EncryptedPrefix6)); err != nil {
+		return fmt.Errorf("make %s unreachable: %w", spec.EncryptedPrefix6, err)
 	}
 	return nil
 }
@@ -91,7 +125,8 @@ func (d *Dataplane) delSecrecy(o overlay.Secrecy) error {
 	if err != nil {
 		return err
 	}
-	if err = s.h.RouteDel(secrecyRoute()); nl.Absent(err) {
+	_ = s.h.RouteDel(secrecyRoute(spec.EncryptedPrefix6)) // few nodes have it, and some have no IPv6
+	if err = s.h.RouteDel(secrecyRoute(spec.EncryptedPrefix)); nl.Absent(err) {
 		err = nil
 	}
 	return errors.Join(err, d.do("", func() error { return delTable(secrecyTable(o.Table)) }))

@@ -65,6 +65,11 @@ type Config struct {
 	Notices *nl.Notices
 	// FastPath: devices of networks and egress links get a clsact qdisc, for the filters of package fastpath/tc.
 	FastPath bool
+	// WireGuard is the only kind of WireGuard to use. "" takes the kernel's where there is one.
+	WireGuard string
+	// WireGuardDir is the directory for the sockets of WireGuard in userspace; "": only the kernel's kind is used.
+	// With it, the program must call wguser.Dispatch when it starts.
+	WireGuardDir string
 }
 
 // Dataplane implements overlay.Dataplane. Its methods may be called from one
@@ -330,6 +335,9 @@ func (d *Dataplane) del(op overlay.Op) error {
 	case overlay.Secrecy:
 		return d.delSecrecy(o)
 	case overlay.WireGuard:
+		if err := d.endProcess(o.Dev); err != nil {
+			return err
+		}
 		return d.delLink("", o.Dev)
 	case overlay.WGPeer:
 		return d.delWGPeer(o)

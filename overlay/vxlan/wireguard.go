@@ -20,12 +20,13 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/wguser"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Private keys exist in the kernel's devices, and in the memory of the agent that made them:
-// neither on disk nor in a message. The next agent adopts the devices, and a machine that was
+// Private keys exist in the kernel's devices or their processes, and in the memory of the agent that made them:
+// neither on disk nor in a message to another node. The next agent adopts the devices, and a machine that was
 // down makes new keys.
 
 const (
@@ -88,6 +89,10 @@ type wireGuard struct {
 	keys map[uint64]wgtypes.Key
 	// unheard are the peers that should answer and don't, as last seen.
 	unheard atomic.Pointer[[]netip.Addr]
+
+	processes map[string]*wguser.Device // of the TUN devices, by name
+	kind      atomic.Value              // string: of the newest device, as last seen
+	lacking   atomic.Bool               // the last probe found no WireGuard in the kernel
 }
 
 // Unheard returns the addresses, inside of WireGuard, of nodes that this one exchanges packets
@@ -130,44 +135,56 @@ func (d *Dataplane) wgMark(generation uint64) string {
 func (d *Dataplane) wgGeneration(l netlink.Link) (uint64, bool) {
 	text, ok := strings.CutPrefix(l.Attrs().Alias, d.wgMarkPrefix())
 	g, err := strconv.ParseUint(text, 10, 64)
-	return g, ok && err == nil && l.Type() == "wireguard" && strings.HasPrefix(l.Attrs().Name, overlay.WireGuardPrefix)
+	return g, ok && err == nil && kindOf(l) != "" && strings.HasPrefix(l.Attrs().Name, overlay.WireGuardPrefix)
 }
 
 // observeWireGuard reports the devices and their peers, wanted or not.
 func (d *Dataplane) observeWireGuard(have *overlay.State, want overlay.State, host *place) error {
 	keys := map[uint64]spec.PeerKey{}
 	var unheard []netip.Addr
-	defer func() { d.wg.unheard.Store(&unheard) }()
+	kind, newest := "", uint64(0)
+	defer func() { d.wg.unheard.Store(&unheard); d.wg.kind.Store(kind) }()
 	for name, l := range host.links {
 		g, ours := d.wgGeneration(l)
 		if !ours {
 			continue
 		}
-		client, err := d.wgClient()
-		if err != nil {
-			return err
+		o := overlay.WireGuard{Dev: name, Generation: g, MTU: l.Attrs().MTU}
+		var dev *wgtypes.Device
+		if kindOf(l) == WireGuardUserspace {
+			w, _ := want.Get(o.Key()).(overlay.WireGuard)
+			dev, o.Fault = d.readProcess(l, g, w.Port)
+		} else {
+			client, err := d.wgClient()
+			if err != nil {
+				return err
+			}
+			if dev, err = client.Device(name); errors.Is(err, fs.ErrNotExist) {
+				continue
+			} else if err != nil {
+				return fmt.Errorf("read WireGuard device %s: %w", name, err)
+			}
+			o.Broken = dev.PrivateKey == wgtypes.Key{} // its maker died before it had one
 		}
-		dev, err := client.Device(name)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
+		if o.Port = dev.ListenPort; g > newest {
+			kind, newest = kindOf(l), g
 		}
-		if err != nil {
-			return fmt.Errorf("read WireGuard device %s: %w", name, err)
-		}
-		o := overlay.WireGuard{Dev: name, Generation: g, Port: dev.ListenPort, MTU: l.Attrs().MTU}
 		for _, a := range host.addrs {
-			if a.LinkIndex == l.Attrs().Index {
-				bits, _ := a.Mask.Size()
-				o.Addr = netip.PrefixFrom(addrOf(a.IP), bits)
+			bits, _ := a.Mask.Size()
+			switch ip := addrOf(a.IP); {
+			case a.LinkIndex != l.Attrs().Index:
+			case ip.Is4() && o.Addr.IsValid(), spec.EncryptedPrefix6.Contains(ip) && o.Addr6.IsValid():
+				o.Fault = "has several addresses"
+			case ip.Is4():
+				o.Addr = netip.PrefixFrom(ip, bits)
+			case spec.EncryptedPrefix6.Contains(ip):
+				o.Addr6 = netip.PrefixFrom(ip, bits)
 			}
 		}
-		switch {
-		case dev.PrivateKey == wgtypes.Key{}:
-			o.Broken = true // its maker died before it had one
-		case l.Attrs().Flags&net.FlagUp == 0:
+		if o.Broken = o.Broken || !d.allows(kindOf(l)); l.Attrs().Flags&net.FlagUp == 0 {
 			o.Fault = "down"
 		}
-		if !o.Broken {
+		if dev.PrivateKey != (wgtypes.Key{}) {
 			if d.wg.keys == nil {
 				d.wg.keys = map[uint64]wgtypes.Key{}
 			}
@@ -201,18 +218,23 @@ func observeWGPeer(dev string, p *wgtypes.Peer) overlay.WGPeer {
 		o.Endpoint = p.Endpoint.AddrPort()
 		o.Endpoint = netip.AddrPortFrom(o.Endpoint.Addr().Unmap(), o.Endpoint.Port())
 	}
-	if len(p.AllowedIPs) != 1 {
-		o.Fault = fmt.Sprintf("has %d addresses", len(p.AllowedIPs))
-		return o
-	}
-	o.Addr = addrOf(p.AllowedIPs[0].IP)
-	if ones, bits := p.AllowedIPs[0].Mask.Size(); ones != bits {
-		o.Fault = "has a range of addresses"
+	for _, allowed := range p.AllowedIPs {
+		ip, to := addrOf(allowed.IP), &o.Addr
+		if ip.Is6() {
+			to = &o.Addr6
+		}
+		if ones, bits := allowed.Mask.Size(); ones != bits {
+			o.Fault = "has a range of addresses"
+		} else if to.IsValid() {
+			o.Fault = fmt.Sprintf("has %d addresses", len(p.AllowedIPs))
+		}
+		*to = ip
 	}
 	return o
 }
 
-// putWireGuard makes or mends a device. It has its key and its mark before it is up.
+// putWireGuard makes or mends a device. It has its key and its mark before it is up. It keeps its kind as long as
+// that is allowed, so a node whose kernel gets WireGuard changes to it with the next keys.
 func (d *Dataplane) putWireGuard(o overlay.WireGuard, replace bool) error {
 	s, err := d.in("")
 	if err != nil {
@@ -225,7 +247,7 @@ func (d *Dataplane) putWireGuard(o overlay.WireGuard, replace bool) error {
 	}
 	if l != nil {
 		g, ours := d.wgGeneration(l)
-		if half := l.Type() == "wireguard" && l.Attrs().Alias == ""; !ours && !half {
+		if half := kindOf(l) != "" && l.Attrs().Alias == ""; !ours && !half {
 			return s.foreign(o.Dev)
 		}
 		if replace || !ours || g != o.Generation {
@@ -235,44 +257,20 @@ func (d *Dataplane) putWireGuard(o overlay.WireGuard, replace bool) error {
 			l = nil
 		}
 	}
-	client, err := d.wgClient()
+	key, err := d.wgKey(o.Generation)
 	if err != nil {
 		return err
 	}
-	port := o.Port
 	if l == nil {
-		if err := s.h.LinkAdd(&netlink.Wireguard{LinkAttrs: attrs(o.Dev, o.MTU, "")}); err != nil {
-			return fmt.Errorf("create device %s: %w", o.Dev, noWireGuard(err))
-		}
-		if l, err = s.h.LinkByName(o.Dev); err != nil {
-			return fmt.Errorf("device %s: %w", o.Dev, err)
-		}
-		if d.wg.client == nil || len(d.wg.keys) == 0 {
-			// The module may have come with the device, and its socket's family with that.
-			d.wgClose()
-			if client, err = d.wgClient(); err != nil {
-				return err
-			}
-		}
-		key, ok := d.wg.keys[o.Generation]
-		if !ok {
-			if key, err = wgtypes.GeneratePrivateKey(); err != nil {
-				return err
-			}
-			for g := range d.wg.keys {
-				if g+spec.MaxEncryptionKeys <= o.Generation {
-					delete(d.wg.keys, g)
-				}
-			}
-		}
-		if err := client.ConfigureDevice(o.Dev, wgtypes.Config{PrivateKey: &key}); err != nil {
-			return fmt.Errorf("set the key of device %s: %w", o.Dev, err)
-		}
-		if err := s.h.LinkSetAlias(l, d.wgMark(o.Generation)); err != nil {
-			return fmt.Errorf("set alias of device %s: %w", o.Dev, err)
+		if l, err = d.makeWireGuard(s, o, key); err != nil {
+			return fmt.Errorf("create device %s: %w", o.Dev, err)
 		}
 	}
-	err = client.ConfigureDevice(o.Dev, wgtypes.Config{ListenPort: &port})
+	if kindOf(l) == WireGuardUserspace {
+		err = d.process(o.Dev).Run(key, o.Port, o.MTU)
+	} else {
+		err = d.configureKernel(o.Dev, wgtypes.Config{ListenPort: &o.Port})
+	}
 	if err == nil {
 		err = s.mend(l, o.MTU, "")
 	}
@@ -282,41 +280,106 @@ func (d *Dataplane) putWireGuard(o overlay.WireGuard, replace bool) error {
 	if err != nil {
 		return fmt.Errorf("configure device %s: %w", o.Dev, err)
 	}
+	if err := s.dropAddrs(l, o); err != nil {
+		return fmt.Errorf("remove an address of device %s: %w", o.Dev, err)
+	}
 	a := &netlink.Addr{IPNet: ipNet(o.Addr), LinkIndex: l.Attrs().Index, Broadcast: net.IPv4zero}
 	if err := s.h.AddrReplace(nil, a); err != nil {
 		return fmt.Errorf("add address %s to device %s: %w", o.Addr, o.Dev, err)
 	}
-	return nil
+	return d.putAddr6(s, o, l)
 }
 
-func (d *Dataplane) putWGPeer(o overlay.WGPeer) error {
+// dropAddrs removes a device's addresses that o lacks. A machine that has joined again has another number, and the
+// kernel would go on sending from the old one's address.
+func (s *space) dropAddrs(l netlink.Link, o overlay.WireGuard) error {
+	addrs, err := nl.Dump(func() ([]netlink.Addr, error) { return s.h.AddrList(l, unix.AF_UNSPEC) })
+	for _, a := range addrs {
+		bits, _ := a.Mask.Size()
+		p := netip.PrefixFrom(addrOf(a.IP), bits)
+		if p == o.Addr || p == o.Addr6 || p.Addr().Is6() && !spec.EncryptedPrefix6.Contains(p.Addr()) {
+			continue
+		}
+		if failed := s.h.AddrDel(l, &a); !errors.Is(failed, unix.EADDRNOTAVAIL) { // it went with the one before
+			err = errors.Join(err, failed)
+		}
+	}
+	return err
+}
+
+// wgKey returns the private key that the other nodes know for a generation, or else a new one.
+func (d *Dataplane) wgKey(generation uint64) (wgtypes.Key, error) {
+	if key, ok := d.wg.keys[generation]; ok {
+		return key, nil
+	}
+	for g := range d.wg.keys {
+		if g+spec.MaxEncryptionKeys <= generation {
+			delete(d.wg.keys, g)
+		}
+	}
+	return wgtypes.GeneratePrivateKey()
+}
+
+// makeWireGuard makes and marks a device, of the kernel's kind if it can.
+func (d *Dataplane) makeWireGuard(s *space, o overlay.WireGuard, key wgtypes.Key) (netlink.Link, error) {
+	err := d.eitherKind(func() error {
+		if err := s.h.LinkAdd(&netlink.Wireguard{LinkAttrs: attrs(o.Dev, o.MTU, "")}); err != nil {
+			return noWireGuard(err)
+		}
+		d.wgClose() // the module may have come with the device, and its socket's family with that
+		return errors.Join(d.endProcess(o.Dev), d.configureKernel(o.Dev, wgtypes.Config{PrivateKey: &key}))
+	}, func() error { return d.makeTUN(s, o.Dev) })
+	if err != nil {
+		return nil, err
+	}
+	l, err := s.h.LinkByName(o.Dev)
+	if err != nil {
+		return nil, err
+	}
+	return l, s.h.LinkSetAlias(l, d.wgMark(o.Generation))
+}
+
+func (d *Dataplane) configureKernel(dev string, cfg wgtypes.Config) error {
 	client, err := d.wgClient()
 	if err != nil {
 		return err
 	}
+	return client.ConfigureDevice(dev, cfg)
+}
+
+// setPeer changes a peer of a device of either kind.
+func (d *Dataplane) setPeer(dev string, p wgtypes.PeerConfig) error {
+	if process := d.wg.processes[dev]; process != nil {
+		return process.SetPeer(p)
+	}
+	return d.configureKernel(dev, wgtypes.Config{Peers: []wgtypes.PeerConfig{p}})
+}
+
+func (d *Dataplane) putWGPeer(o overlay.WGPeer) error {
 	alive := time.Duration(0)
 	if o.Alive {
 		alive = keepalive
 	}
-	err = client.ConfigureDevice(o.Dev, wgtypes.Config{Peers: []wgtypes.PeerConfig{{
+	p := wgtypes.PeerConfig{
 		PublicKey: o.Public, Endpoint: net.UDPAddrFromAddrPort(o.Endpoint), PersistentKeepaliveInterval: &alive,
-		ReplaceAllowedIPs: true, AllowedIPs: []net.IPNet{*ipNet(netip.PrefixFrom(o.Addr, o.Addr.BitLen()))},
-	}}})
-	if err != nil {
+		ReplaceAllowedIPs: true,
+	}
+	for _, a := range []netip.Addr{o.Addr, o.Addr6} {
+		if a.IsValid() {
+			p.AllowedIPs = append(p.AllowedIPs, *ipNet(netip.PrefixFrom(a, a.BitLen())))
+		}
+	}
+	if err := d.setPeer(o.Dev, p); err != nil {
 		return fmt.Errorf("set peer %s of WireGuard device %s: %w", o.Addr, o.Dev, err)
 	}
 	return nil
 }
 
 func (d *Dataplane) delWGPeer(o overlay.WGPeer) error {
-	client, err := d.wgClient()
-	if err != nil {
-		return err
-	}
-	return client.ConfigureDevice(o.Dev, wgtypes.Config{Peers: []wgtypes.PeerConfig{{PublicKey: o.Public, Remove: true, UpdateOnly: true}}})
+	return d.setPeer(o.Dev, wgtypes.PeerConfig{PublicKey: o.Public, Remove: true, UpdateOnly: true})
 }
 
-// cleanWireGuard removes the instance's devices.
+// cleanWireGuard removes the instance's devices, and ends their processes.
 func (d *Dataplane) cleanWireGuard() error {
 	s, err := d.in("")
 	if err != nil {
@@ -326,7 +389,7 @@ func (d *Dataplane) cleanWireGuard() error {
 	if err != nil {
 		return fmt.Errorf("list devices: %w", err)
 	}
-	var errs []error
+	errs := []error{d.endProcesses()}
 	for _, l := range links {
 		if _, ours := d.wgGeneration(l); ours {
 			if err := s.h.LinkDel(l); err != nil && !nl.Absent(err) {

@@ -23,16 +23,24 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// needWireGuard skips where the kernel has none, but in the guest, whose kernel has.
-func needWireGuard(t *testing.T) {
+// withWireGuard returns machines that can encrypt. The first has WireGuard in userspace, and the others the kernel's if
+// there is one.
+func withWireGuard(t *testing.T, nodes int) []*machine {
 	t.Helper()
 	needKernel(t)
-	if err := ProbeWireGuard(); err != nil {
-		if os.Getenv("SHOAL_TEST_VM") == "" {
-			t.Skip(err)
-		}
-		t.Fatal(err)
+	ms := machines(t, nodes)
+	ms[0].wireGuard = WireGuardUserspace
+	for _, m := range ms {
+		m.d.Close()
+		m.runDir, m.under.EncryptionPort = t.TempDir(), spec.DefaultEncryptionPort
+		m.d = m.dataplane()
+		t.Cleanup(func() {
+			if err := m.d.endProcesses(); err != nil {
+				t.Error(err)
+			}
+		})
 	}
+	return ms
 }
 
 // secret is in every packet of the tests' tasks.
@@ -44,6 +52,7 @@ type fleet struct {
 	nodes []*machine
 	enc   spec.Encryption
 	keys  []spec.PeerKeys
+	steps []string // of each node, if the network turns encryption on later; "": it is plain
 }
 
 func (f *fleet) app() spec.Network {
@@ -59,6 +68,10 @@ func (f *fleet) view(i int) *spec.View {
 	id := func(i int) string { return string(rune('a'+i)) + "node2222222" }
 	m := f.nodes[i]
 	v := &spec.View{Self: id(i), Instance: m.instance, Complete: true, Level: 6, Underlay: m.under, Encryption: f.enc, Networks: []spec.Network{f.app()}}
+	if f.steps != nil {
+		n := &v.Networks[0]
+		n.Encrypting, n.Converted, n.Encrypted = f.steps[i], f.steps[i] != "", f.steps[i] == spec.EncryptRefuse
+	}
 	for j, o := range f.nodes {
 		v.Peers = append(v.Peers, spec.Peer{ID: id(j), Number: j + 1, Addr: o.under.Addr, ControlPort: 2377, GossipPort: 7946, MTU: 1500, Keys: f.keys[j]})
 		v.Endpoints = append(v.Endpoints, spec.Endpoint{Task: id(j), Network: overlaytest.NetApp, Node: id(j), Addrs: []netip.Addr{taskIP(j)}, State: spec.EndpointActive})
@@ -261,15 +274,13 @@ func (f *fleet) arrives(s *stream) {
 // TestEncrypted: whatever happens to the nodes, no packet of an encrypted network can be read
 // between them, and none is lost while keys are rotated.
 func TestEncrypted(t *testing.T) {
-	needWireGuard(t)
 	nodes, rounds := 2, 1
 	if os.Getenv("SHOAL_TEST_LONG") != "" {
 		nodes, rounds = 3, 5
 	}
-	ms := machines(t, nodes)
+	ms := withWireGuard(t, nodes)
 	f := &fleet{t: t, nodes: ms, enc: spec.Encryption{Keep: 1, Use: 1, Newest: 1}, keys: make([]spec.PeerKeys, len(ms))}
 	for i, m := range ms {
-		m.under.EncryptionPort = spec.DefaultEncryptionPort
 		world{m}.AddSandbox(f.sandbox(i))
 	}
 	c := f.listen()
@@ -311,6 +322,17 @@ func TestEncrypted(t *testing.T) {
 		t.Errorf("after a restart: %v", ops)
 	}
 
+	// The device has the address of a number that the node had before.
+	dev, own := overlay.WireGuardDev(f.enc.Use), spec.EncryptedAddr(1, f.enc.Use)
+	run(t, "ip -n %s addr del %s dev %s", ms[0].ns, own, dev)
+	run(t, "ip -n %s addr add %s dev %s", ms[0].ns, spec.EncryptedAddr(9, f.enc.Use), dev)
+	run(t, "ip -n %s addr add %s dev %s", ms[0].ns, own, dev)
+	f.settle()
+	f.arrives(there)
+	if out, _ := try("ip", "-n", ms[0].ns, "-4", "addr", "show", dev); strings.Count(out, "inet ") != 1 {
+		t.Errorf("the old address stays: %s", out)
+	}
+
 	// Without the device nothing leaves, not even without the rules. Its key is the one that
 	// the others know.
 	keys := f.keys[0]
@@ -346,5 +368,69 @@ func TestEncrypted(t *testing.T) {
 	}
 	if c.wireguard.Load() == 0 {
 		t.Error("no packet was seen at all")
+	}
+}
+
+// TestConverted: a network loses no packet while its nodes are one step apart. In the end it sends and takes no plain one.
+func TestConverted(t *testing.T) {
+	ms := withWireGuard(t, 2)
+	f := &fleet{t: t, nodes: ms, keys: make([]spec.PeerKeys, len(ms)), steps: make([]string, len(ms))}
+	for i, m := range ms {
+		world{m}.AddSandbox(f.sandbox(i))
+	}
+	f.settle()
+	there, back := f.send(0, 1), f.send(1, 0)
+	f.arrives(there)
+	f.arrives(back)
+	f.enc = spec.Encryption{Keep: 1, Use: 1, Newest: 1, Converts: true}
+	begun := f.missing(there, back)
+	for _, step := range []string{spec.EncryptAccept, spec.EncryptSend, spec.EncryptRefuse} {
+		for i := range ms {
+			f.steps[i] = step
+			f.settle()
+			f.arrives(there)
+			f.arrives(back)
+			if now := f.missing(there, back); now != begun {
+				t.Errorf("%d packets were lost at the steps %q", now-begun, f.steps)
+				begun = now
+			}
+		}
+	}
+	c := f.listen()
+	f.arrives(there)
+	f.arrives(back)
+
+	// The next agent changes nothing, also while its View lacks the network.
+	ms[0].d.Close()
+	ms[0].d = ms[0].dataplane()
+	starting := f.view(0)
+	starting.Complete, starting.Networks, starting.Sandboxes = false, nil, nil
+	for _, op := range overlaytest.Plan(t, ms[0].d, overlay.Desired(starting)) {
+		if _, ok := op.Target.(overlay.Secrecy); ok {
+			t.Errorf("with an incomplete View: %v", op)
+		}
+	}
+	if ops := overlaytest.Plan(t, ms[0].d, overlay.Desired(f.view(0))); len(ops) != 0 {
+		t.Errorf("after a restart: %v", ops)
+	}
+
+	// Nothing leaves without the process.
+	if err := ms[0].d.endProcesses(); err != nil {
+		t.Fatal(err)
+	}
+	if f.missing(there) == 0 && f.missing(there) == 0 {
+		t.Error("packets arrive without WireGuard")
+	}
+	f.settle()
+	f.arrives(there)
+	if p, v, w := c.plain.Load(), c.vxlan.Load(), c.wireguard.Load(); p+v != 0 || w == 0 {
+		t.Errorf("%d packets could be read, %d were VXLAN, %d WireGuard", p, v, w)
+	}
+
+	// A node that still sends plain packets is refused.
+	f.steps[1] = spec.EncryptAccept
+	f.settle()
+	if before := f.missing(back); f.missing(back) == before {
+		t.Error("plain packets still arrive")
 	}
 }

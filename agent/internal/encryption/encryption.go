@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/cause"
@@ -29,16 +30,22 @@ type Overlay interface {
 
 // Config is what a Status needs of its node.
 type Config struct {
-	// The first four fields are those of agent.Config.
+	// The first five fields are those of agent.Config.
 	EncryptionPort     int
 	WireGuard          func() error
 	WireGuardInstalled func() error
 	Unheard            func() []netip.Addr
+	WireGuardKind      func() string
 
 	All     bool                   // the cluster encrypts all networks
 	Keys    func() spec.Encryption // returns which keys the cluster uses
 	Overlay Overlay
-	Changed func() // is called when the node has other keys
+	Changed func() // is called when the node has other keys, or has got further with a step that turns encryption on
+
+	// These are for such steps, and may be nil.
+	View       func() *spec.View
+	OpenProber func(netns string) (Prober, error)
+	Bypass     func() []reconcile.ObjectStatus // returns the failures of the fast path, which can send plain packets
 }
 
 // Status knows whether a node can take part in encrypted networks, and with which keys.
@@ -46,10 +53,12 @@ type Status struct {
 	cfg       Config
 	encrypts  encrypts
 	announced atomic.Pointer[spec.PeerKeys] // as last seen in the kernel
+	trial     trial
+	tries     chan struct{} // size 1; starts a trial
 }
 
 // New returns the Status of a node.
-func New(cfg Config) *Status { return &Status{cfg: cfg} }
+func New(cfg Config) *Status { return &Status{cfg: cfg, tries: make(chan struct{}, 1)} }
 
 // Port returns the first of WireGuard's ports, or 0 if the node can't use WireGuard.
 func (s *Status) Port(keys spec.Encryption) int {
@@ -116,6 +125,7 @@ func (s *Status) encryptionKeys() []spec.EncryptionKey {
 
 // Report adds what the managers need to know for encrypted networks.
 func (s *Status) Report(r *shoalv1.ReportRequest) {
+	r.EncryptingWaits = s.waits()
 	if err := s.cantEncrypt(); err != nil {
 		r.EncryptsWhy = err.Error()
 		return
@@ -128,21 +138,28 @@ func (s *Status) Text() (text string, ok bool) {
 	if err := s.cantEncrypt(); err != nil {
 		return "this node runs no tasks on encrypted networks: " + err.Error(), false
 	}
+	text = "WireGuard"
+	if s.cfg.WireGuardKind != nil {
+		text += map[string]string{"kernel": " in the kernel", "userspace": " in userspace"}[s.cfg.WireGuardKind()]
+	}
 	switch e := s.cfg.Keys(); {
-	case !e.On():
-		return "WireGuard (no network is encrypted)", true
-	case s.cfg.All:
-		return fmt.Sprintf("WireGuard, for all networks, with keys of generation %d", e.Use), true
+	case !e.On() || e.PlainRelay && e.All == "":
+		return text + " (no network is encrypted)", true
+	case s.all():
+		return fmt.Sprintf("%s, for all networks, with keys of generation %d", text, e.Use), true
+	case e.All != "":
+		return text + " (it is being turned on for all networks)", true
 	default:
-		return fmt.Sprintf("WireGuard, with keys of generation %d", e.Use), true
+		return fmt.Sprintf("%s, with keys of generation %d", text, e.Use), true
 	}
 }
 
 // Check checks the node's WireGuard, and names the nodes that don't answer by it.
 func (s *Status) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
+	defer s.checkSteps(r)
 	text, ok := s.Text()
 	switch {
-	case !ok && s.cfg.Keys().On() && needed(n):
+	case !ok && s.cfg.Keys().On() && (needed(n) || s.all()):
 		r.Add("encryption", doctor.Warn(text, ""))
 		return
 	case s.cfg.Unheard == nil || !ok:
@@ -184,8 +201,11 @@ func needed(n *doctor.Node) bool {
 }
 
 // Observed wakes the reports when the node has other keys: nobody can send to it before the
-// others know them.
+// others know them. It also starts a trial that is due.
 func (s *Status) Observed() {
+	if v := s.view(); v != nil && v.HasTrial() {
+		wake.Up(s.tries)
+	}
 	seen := s.cfg.Overlay.Seen()
 	if seen == nil {
 		return

@@ -72,7 +72,7 @@ func (w *Watcher) CheckFar(_ context.Context, n *doctor.Node, r *doctor.Report) 
 // blockedPath gives a finding about a path its cause. Of WireGuard's two ports, that names the second.
 func (w *Watcher) blockedPath(f doctor.Finding, nodes ...string) doctor.Finding {
 	port, encrypted := w.cfg.Self().Cluster.DataPathPort, ""
-	if w.cfg.Self().Cluster.Encrypt {
+	if w.encrypted() {
 		port, encrypted = w.cfg.EncryptionPort+1, "true"
 	}
 	return f.Because(cause.PathBlocked, cause.Nodes, cause.List(nodes...), cause.Port, strconv.Itoa(port), cause.Encrypted, encrypted)

@@ -138,7 +138,7 @@ func (w *Watcher) tryMTU(ctx context.Context, ask func(spec.Peer) bool) ([]mtuPe
 	if !ok {
 		return nil, nil
 	}
-	measureMTU(ctx, p, peers, spec.VXLANOverhead(v.Underlay.Addr))
+	measureMTU(ctx, p, peers, v.ProbeNetwork().Overhead(v.Underlay.Addr))
 	devs := []string{"INTERFACE"}
 	if w.cfg.UnderlayDevices != nil {
 		devs = w.cfg.UnderlayDevices()
@@ -162,7 +162,7 @@ func tooSmallFor6(v *spec.View) []doctor.Finding {
 	var names []string
 	needed := carried
 	for _, n := range v.Networks {
-		if n.Driver == spec.DriverOverlay && !n.Encrypted && n.DeviceMTU(carried) > carried {
+		if n.Driver == spec.DriverOverlay && !n.UsesWireGuard() && n.DeviceMTU(carried) > carried {
 			names, needed = append(names, n.Name), n.DeviceMTU(carried)
 		}
 	}

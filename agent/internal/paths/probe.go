@@ -23,7 +23,7 @@ func (w *Watcher) Probe(ctx context.Context, node string, encrypted bool) *findi
 	id := w.cfg.Self()
 	self, other := fmt.Sprintf("%s (%s)", id.Name, id.DataPath()), fmt.Sprintf("%s (%s)", p.Name, p.Addr)
 	// Echoes pass WireGuard only if all networks do. Otherwise they say nothing about its ports.
-	beside := encrypted && !id.Cluster.Encrypt
+	beside := encrypted && !w.encrypted()
 	if beside && w.cfg.Unheard != nil && slices.ContainsFunc(w.cfg.Unheard(), func(a netip.Addr) bool {
 		number, _ := spec.EncryptedNode(a)
 		return number == p.Number

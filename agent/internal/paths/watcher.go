@@ -196,9 +196,15 @@ func (w *Watcher) pathsChanged() {
 	w.cfg.Changed()
 }
 
+// encrypted reports whether the probes pass WireGuard.
+func (w *Watcher) encrypted() bool {
+	v := w.cfg.View()
+	return w.cfg.Self().Cluster.Encrypt || v != nil && v.ProbeNetwork().SendsEncrypted()
+}
+
 // pathPort is what the underlay has to let pass.
 func (w *Watcher) pathPort() string {
-	if w.cfg.Self().Cluster.Encrypt {
+	if w.encrypted() {
 		return w.encryptionPorts()
 	}
 	return fmt.Sprintf("%d/udp", w.cfg.Self().Cluster.DataPathPort)

@@ -79,35 +79,38 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276, 0}
 }
 
 type Network struct {
-	state         protoimpl.MessageState    `protogen:"open.v1"`
-	Id            string                    `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name          string                    `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Driver        string                    `protobuf:"bytes,3,opt,name=driver,proto3" json:"driver,omitempty"`
-	Labels        map[string]string         `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Subnets       []string                  `protobuf:"bytes,5,rep,name=subnets,proto3" json:"subnets,omitempty"`
-	Gateways      []string                  `protobuf:"bytes,6,rep,name=gateways,proto3" json:"gateways,omitempty"`
-	IpRanges      []string                  `protobuf:"bytes,7,rep,name=ip_ranges,json=ipRanges,proto3" json:"ip_ranges,omitempty"`
-	Vni           uint32                    `protobuf:"varint,8,opt,name=vni,proto3" json:"vni,omitempty"`
-	Mtu           int32                     `protobuf:"varint,9,opt,name=mtu,proto3" json:"mtu,omitempty"`
-	Internal      bool                      `protobuf:"varint,10,opt,name=internal,proto3" json:"internal,omitempty"`
-	Options       map[string]string         `protobuf:"bytes,11,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Version       uint64                    `protobuf:"varint,12,opt,name=version,proto3" json:"version,omitempty"`
-	CreatedMs     int64                     `protobuf:"varint,13,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	Node          string                    `protobuf:"bytes,14,opt,name=node,proto3" json:"node,omitempty"`                                                                                                            // ID, of driver bridge
-	Policy        string                    `protobuf:"bytes,15,opt,name=policy,proto3" json:"policy,omitempty"`                                                                                                        // deny: only connections that a rule allows; empty: allow
-	Encrypted     bool                      `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"`                                                                                                 // its packets leave a node only through WireGuard
-	Unattachable  bool                      `protobuf:"varint,21,opt,name=unattachable,proto3" json:"unattachable,omitempty"`                                                                                           // workers can't attach containers to it
-	Reserved      map[string]string         `protobuf:"bytes,22,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                          // addresses that no task gets, by a name of the user's
-	IpamOptions   map[string]string         `protobuf:"bytes,23,rep,name=ipam_options,json=ipamOptions,proto3" json:"ipam_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // only kept, for Docker's clients
-	Configs       map[string]*NetworkConfig `protobuf:"bytes,24,rep,name=configs,proto3" json:"configs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                            // of a config-only network, by node ID
-	ConfigFrom    string                    `protobuf:"bytes,25,opt,name=config_from,json=configFrom,proto3" json:"config_from,omitempty"`                                                                              // name of the config-only network that it is made from
-	Parents       map[string]string         `protobuf:"bytes,26,rep,name=parents,proto3" json:"parents,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                            // with config_from: the option parent of each node that has a config, by node ID
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState    `protogen:"open.v1"`
+	Id              string                    `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name            string                    `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Driver          string                    `protobuf:"bytes,3,opt,name=driver,proto3" json:"driver,omitempty"`
+	Labels          map[string]string         `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Subnets         []string                  `protobuf:"bytes,5,rep,name=subnets,proto3" json:"subnets,omitempty"`
+	Gateways        []string                  `protobuf:"bytes,6,rep,name=gateways,proto3" json:"gateways,omitempty"`
+	IpRanges        []string                  `protobuf:"bytes,7,rep,name=ip_ranges,json=ipRanges,proto3" json:"ip_ranges,omitempty"`
+	Vni             uint32                    `protobuf:"varint,8,opt,name=vni,proto3" json:"vni,omitempty"`
+	Mtu             int32                     `protobuf:"varint,9,opt,name=mtu,proto3" json:"mtu,omitempty"`
+	Internal        bool                      `protobuf:"varint,10,opt,name=internal,proto3" json:"internal,omitempty"`
+	Options         map[string]string         `protobuf:"bytes,11,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Version         uint64                    `protobuf:"varint,12,opt,name=version,proto3" json:"version,omitempty"`
+	CreatedMs       int64                     `protobuf:"varint,13,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	Node            string                    `protobuf:"bytes,14,opt,name=node,proto3" json:"node,omitempty"`                                                                                                            // ID, of driver bridge
+	Policy          string                    `protobuf:"bytes,15,opt,name=policy,proto3" json:"policy,omitempty"`                                                                                                        // deny: only connections that a rule allows; empty: allow
+	Encrypted       bool                      `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"`                                                                                                 // its packets leave a node only through WireGuard
+	Unattachable    bool                      `protobuf:"varint,21,opt,name=unattachable,proto3" json:"unattachable,omitempty"`                                                                                           // workers can't attach containers to it
+	Reserved        map[string]string         `protobuf:"bytes,22,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                          // addresses that no task gets, by a name of the user's
+	IpamOptions     map[string]string         `protobuf:"bytes,23,rep,name=ipam_options,json=ipamOptions,proto3" json:"ipam_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // only kept, for Docker's clients
+	Configs         map[string]*NetworkConfig `protobuf:"bytes,24,rep,name=configs,proto3" json:"configs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                            // of a config-only network, by node ID
+	ConfigFrom      string                    `protobuf:"bytes,25,opt,name=config_from,json=configFrom,proto3" json:"config_from,omitempty"`                                                                              // name of the config-only network that it is made from
+	Parents         map[string]string         `protobuf:"bytes,26,rep,name=parents,proto3" json:"parents,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                            // with config_from: the option parent of each node that has a config, by node ID
+	Encrypting      string                    `protobuf:"bytes,130,opt,name=encrypting,proto3" json:"encrypting,omitempty"`                                                                                               // step while it turns encryption on: accept, send or refuse; the last has encrypted set
+	Converted       bool                      `protobuf:"varint,131,opt,name=converted,proto3" json:"converted,omitempty"`                                                                                                // it was created unencrypted, and has begun to turn encryption on
+	EncryptingWaits []string                  `protobuf:"bytes,132,rep,name=encrypting_waits,json=encryptingWaits,proto3" json:"encrypting_waits,omitempty"`                                                              // what the next step waits for; only in ListNetworks
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Network) Reset() {
@@ -290,6 +293,27 @@ func (x *Network) GetConfigFrom() string {
 func (x *Network) GetParents() map[string]string {
 	if x != nil {
 		return x.Parents
+	}
+	return nil
+}
+
+func (x *Network) GetEncrypting() string {
+	if x != nil {
+		return x.Encrypting
+	}
+	return ""
+}
+
+func (x *Network) GetConverted() bool {
+	if x != nil {
+		return x.Converted
+	}
+	return false
+}
+
+func (x *Network) GetEncryptingWaits() []string {
+	if x != nil {
+		return x.EncryptingWaits
 	}
 	return nil
 }
@@ -689,10 +713,14 @@ func (x *RotateEncryptionResponse) GetWaits() []string {
 // Encryption tells which generations of WireGuard keys encrypted networks use.
 type Encryption struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Keep          uint64                 `protobuf:"varint,1,opt,name=keep,proto3" json:"keep,omitempty"`                      // the oldest that nodes still receive with
-	Use           uint64                 `protobuf:"varint,2,opt,name=use,proto3" json:"use,omitempty"`                        // the one that nodes send with; 0: the cluster has no encrypted networks
-	Newest        uint64                 `protobuf:"varint,3,opt,name=newest,proto3" json:"newest,omitempty"`                  // higher than use while keys are being rotated
-	SinceMs       int64                  `protobuf:"varint,4,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"` // when one of them last changed
+	Keep          uint64                 `protobuf:"varint,1,opt,name=keep,proto3" json:"keep,omitempty"`                                 // the oldest that nodes still receive with
+	Use           uint64                 `protobuf:"varint,2,opt,name=use,proto3" json:"use,omitempty"`                                   // the one that nodes send with; 0: the cluster has no encrypted networks
+	Newest        uint64                 `protobuf:"varint,3,opt,name=newest,proto3" json:"newest,omitempty"`                             // higher than use while keys are being rotated
+	SinceMs       int64                  `protobuf:"varint,4,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`            // when one of them last changed
+	Converts      bool                   `protobuf:"varint,130,opt,name=converts,proto3" json:"converts,omitempty"`                       // a network is converted
+	PlainRelay    bool                   `protobuf:"varint,131,opt,name=plain_relay,json=plainRelay,proto3" json:"plain_relay,omitempty"` // no network sends with the keys yet
+	All           string                 `protobuf:"bytes,132,opt,name=all,proto3" json:"all,omitempty"`                                  // step of a cluster that turns encryption on: accept, send, refuse or done
+	AllVersion    uint64                 `protobuf:"varint,133,opt,name=all_version,json=allVersion,proto3" json:"all_version,omitempty"` // index of that step
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -751,6 +779,34 @@ func (x *Encryption) GetNewest() uint64 {
 func (x *Encryption) GetSinceMs() int64 {
 	if x != nil {
 		return x.SinceMs
+	}
+	return 0
+}
+
+func (x *Encryption) GetConverts() bool {
+	if x != nil {
+		return x.Converts
+	}
+	return false
+}
+
+func (x *Encryption) GetPlainRelay() bool {
+	if x != nil {
+		return x.PlainRelay
+	}
+	return false
+}
+
+func (x *Encryption) GetAll() string {
+	if x != nil {
+		return x.All
+	}
+	return ""
+}
+
+func (x *Encryption) GetAllVersion() uint64 {
+	if x != nil {
+		return x.AllVersion
 	}
 	return 0
 }
@@ -6000,14 +6056,16 @@ func (*ShowClusterRequest) Descriptor() ([]byte, []int) {
 }
 
 type ShowClusterResponse struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Cluster        *Cluster               `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	Settings       *ClusterSettings       `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
-	Autolock       *bool                  `protobuf:"varint,3,opt,name=autolock,proto3,oneof" json:"autolock,omitempty"`                            // absent from older versions
-	UnlikeAutolock []string               `protobuf:"bytes,4,rep,name=unlike_autolock,json=unlikeAutolock,proto3" json:"unlike_autolock,omitempty"` // names of managers that are up, and don't run as autolock says yet
-	ManagersDown   []string               `protobuf:"bytes,5,rep,name=managers_down,json=managersDown,proto3" json:"managers_down,omitempty"`       // names
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Cluster         *Cluster               `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Settings        *ClusterSettings       `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	Autolock        *bool                  `protobuf:"varint,3,opt,name=autolock,proto3,oneof" json:"autolock,omitempty"`                                 // absent from older versions
+	UnlikeAutolock  []string               `protobuf:"bytes,4,rep,name=unlike_autolock,json=unlikeAutolock,proto3" json:"unlike_autolock,omitempty"`      // names of managers that are up, and don't run as autolock says yet
+	ManagersDown    []string               `protobuf:"bytes,5,rep,name=managers_down,json=managersDown,proto3" json:"managers_down,omitempty"`            // names
+	Encrypting      string                 `protobuf:"bytes,130,opt,name=encrypting,proto3" json:"encrypting,omitempty"`                                  // step while the cluster turns encryption on: accept, send or refuse
+	EncryptingWaits []string               `protobuf:"bytes,131,rep,name=encrypting_waits,json=encryptingWaits,proto3" json:"encrypting_waits,omitempty"` // what the next step waits for
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ShowClusterResponse) Reset() {
@@ -6071,6 +6129,20 @@ func (x *ShowClusterResponse) GetUnlikeAutolock() []string {
 func (x *ShowClusterResponse) GetManagersDown() []string {
 	if x != nil {
 		return x.ManagersDown
+	}
+	return nil
+}
+
+func (x *ShowClusterResponse) GetEncrypting() string {
+	if x != nil {
+		return x.Encrypting
+	}
+	return ""
+}
+
+func (x *ShowClusterResponse) GetEncryptingWaits() []string {
+	if x != nil {
+		return x.EncryptingWaits
 	}
 	return nil
 }
@@ -8743,6 +8815,182 @@ func (*RemoveNetworkResponse) Descriptor() ([]byte, []int) {
 	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
+type EncryptNetworkRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ref           string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	Cancel        bool                   `protobuf:"varint,2,opt,name=cancel,proto3" json:"cancel,omitempty"` // stay unencrypted; refused after the step accept
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EncryptNetworkRequest) Reset() {
+	*x = EncryptNetworkRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EncryptNetworkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EncryptNetworkRequest) ProtoMessage() {}
+
+func (x *EncryptNetworkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EncryptNetworkRequest.ProtoReflect.Descriptor instead.
+func (*EncryptNetworkRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+}
+
+func (x *EncryptNetworkRequest) GetRef() string {
+	if x != nil {
+		return x.Ref
+	}
+	return ""
+}
+
+func (x *EncryptNetworkRequest) GetCancel() bool {
+	if x != nil {
+		return x.Cancel
+	}
+	return false
+}
+
+type EncryptNetworkResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Network       *Network               `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EncryptNetworkResponse) Reset() {
+	*x = EncryptNetworkResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EncryptNetworkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EncryptNetworkResponse) ProtoMessage() {}
+
+func (x *EncryptNetworkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EncryptNetworkResponse.ProtoReflect.Descriptor instead.
+func (*EncryptNetworkResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+}
+
+func (x *EncryptNetworkResponse) GetNetwork() *Network {
+	if x != nil {
+		return x.Network
+	}
+	return nil
+}
+
+type EncryptClusterRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cancel        bool                   `protobuf:"varint,1,opt,name=cancel,proto3" json:"cancel,omitempty"` // as in EncryptNetworkRequest
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EncryptClusterRequest) Reset() {
+	*x = EncryptClusterRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EncryptClusterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EncryptClusterRequest) ProtoMessage() {}
+
+func (x *EncryptClusterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EncryptClusterRequest.ProtoReflect.Descriptor instead.
+func (*EncryptClusterRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+}
+
+func (x *EncryptClusterRequest) GetCancel() bool {
+	if x != nil {
+		return x.Cancel
+	}
+	return false
+}
+
+type EncryptClusterResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EncryptClusterResponse) Reset() {
+	*x = EncryptClusterResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EncryptClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EncryptClusterResponse) ProtoMessage() {}
+
+func (x *EncryptClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EncryptClusterResponse.ProtoReflect.Descriptor instead.
+func (*EncryptClusterResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+}
+
 // Address is a floating address.
 type Address struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -8765,7 +9013,7 @@ type Address struct {
 
 func (x *Address) Reset() {
 	*x = Address{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8777,7 +9025,7 @@ func (x *Address) String() string {
 func (*Address) ProtoMessage() {}
 
 func (x *Address) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8790,7 +9038,7 @@ func (x *Address) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Address.ProtoReflect.Descriptor instead.
 func (*Address) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Address) GetId() string {
@@ -8899,7 +9147,7 @@ type AddressStatus struct {
 
 func (x *AddressStatus) Reset() {
 	*x = AddressStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8911,7 +9159,7 @@ func (x *AddressStatus) String() string {
 func (*AddressStatus) ProtoMessage() {}
 
 func (x *AddressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8924,7 +9172,7 @@ func (x *AddressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus.ProtoReflect.Descriptor instead.
 func (*AddressStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *AddressStatus) GetHolders() []string {
@@ -8983,7 +9231,7 @@ type AddressState struct {
 
 func (x *AddressState) Reset() {
 	*x = AddressState{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8995,7 +9243,7 @@ func (x *AddressState) String() string {
 func (*AddressState) ProtoMessage() {}
 
 func (x *AddressState) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9008,7 +9256,7 @@ func (x *AddressState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressState.ProtoReflect.Descriptor instead.
 func (*AddressState) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *AddressState) GetId() string {
@@ -9055,7 +9303,7 @@ type CreateAddressRequest struct {
 
 func (x *CreateAddressRequest) Reset() {
 	*x = CreateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9067,7 +9315,7 @@ func (x *CreateAddressRequest) String() string {
 func (*CreateAddressRequest) ProtoMessage() {}
 
 func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9080,7 +9328,7 @@ func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressRequest.ProtoReflect.Descriptor instead.
 func (*CreateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *CreateAddressRequest) GetAddress() *Address {
@@ -9099,7 +9347,7 @@ type CreateAddressResponse struct {
 
 func (x *CreateAddressResponse) Reset() {
 	*x = CreateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9111,7 +9359,7 @@ func (x *CreateAddressResponse) String() string {
 func (*CreateAddressResponse) ProtoMessage() {}
 
 func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9124,7 +9372,7 @@ func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressResponse.ProtoReflect.Descriptor instead.
 func (*CreateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CreateAddressResponse) GetAddress() *Address {
@@ -9145,7 +9393,7 @@ type UpdateAddressRequest struct {
 
 func (x *UpdateAddressRequest) Reset() {
 	*x = UpdateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9157,7 +9405,7 @@ func (x *UpdateAddressRequest) String() string {
 func (*UpdateAddressRequest) ProtoMessage() {}
 
 func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9170,7 +9418,7 @@ func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressRequest.ProtoReflect.Descriptor instead.
 func (*UpdateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *UpdateAddressRequest) GetRef() string {
@@ -9203,7 +9451,7 @@ type UpdateAddressResponse struct {
 
 func (x *UpdateAddressResponse) Reset() {
 	*x = UpdateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9215,7 +9463,7 @@ func (x *UpdateAddressResponse) String() string {
 func (*UpdateAddressResponse) ProtoMessage() {}
 
 func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9228,7 +9476,7 @@ func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressResponse.ProtoReflect.Descriptor instead.
 func (*UpdateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *UpdateAddressResponse) GetAddress() *Address {
@@ -9248,7 +9496,7 @@ type MoveAddressRequest struct {
 
 func (x *MoveAddressRequest) Reset() {
 	*x = MoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9260,7 +9508,7 @@ func (x *MoveAddressRequest) String() string {
 func (*MoveAddressRequest) ProtoMessage() {}
 
 func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9273,7 +9521,7 @@ func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*MoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *MoveAddressRequest) GetRef() string {
@@ -9299,7 +9547,7 @@ type MoveAddressResponse struct {
 
 func (x *MoveAddressResponse) Reset() {
 	*x = MoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9311,7 +9559,7 @@ func (x *MoveAddressResponse) String() string {
 func (*MoveAddressResponse) ProtoMessage() {}
 
 func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9324,7 +9572,7 @@ func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*MoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *MoveAddressResponse) GetAddress() *Address {
@@ -9343,7 +9591,7 @@ type ListAddressesRequest struct {
 
 func (x *ListAddressesRequest) Reset() {
 	*x = ListAddressesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9355,7 +9603,7 @@ func (x *ListAddressesRequest) String() string {
 func (*ListAddressesRequest) ProtoMessage() {}
 
 func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9368,7 +9616,7 @@ func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesRequest.ProtoReflect.Descriptor instead.
 func (*ListAddressesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ListAddressesRequest) GetRefs() []string {
@@ -9387,7 +9635,7 @@ type ListAddressesResponse struct {
 
 func (x *ListAddressesResponse) Reset() {
 	*x = ListAddressesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9399,7 +9647,7 @@ func (x *ListAddressesResponse) String() string {
 func (*ListAddressesResponse) ProtoMessage() {}
 
 func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9412,7 +9660,7 @@ func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesResponse.ProtoReflect.Descriptor instead.
 func (*ListAddressesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ListAddressesResponse) GetAddresses() []*Address {
@@ -9431,7 +9679,7 @@ type RemoveAddressRequest struct {
 
 func (x *RemoveAddressRequest) Reset() {
 	*x = RemoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9443,7 +9691,7 @@ func (x *RemoveAddressRequest) String() string {
 func (*RemoveAddressRequest) ProtoMessage() {}
 
 func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9456,7 +9704,7 @@ func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*RemoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RemoveAddressRequest) GetRef() string {
@@ -9474,7 +9722,7 @@ type RemoveAddressResponse struct {
 
 func (x *RemoveAddressResponse) Reset() {
 	*x = RemoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9486,7 +9734,7 @@ func (x *RemoveAddressResponse) String() string {
 func (*RemoveAddressResponse) ProtoMessage() {}
 
 func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9499,7 +9747,7 @@ func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*RemoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 // ConnectNetwork attaches a running task or service, which goes on running.
@@ -9519,7 +9767,7 @@ type ConnectNetworkRequest struct {
 
 func (x *ConnectNetworkRequest) Reset() {
 	*x = ConnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9531,7 +9779,7 @@ func (x *ConnectNetworkRequest) String() string {
 func (*ConnectNetworkRequest) ProtoMessage() {}
 
 func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9544,7 +9792,7 @@ func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ConnectNetworkRequest) GetNetwork() string {
@@ -9613,7 +9861,7 @@ type ConnectNetworkResponse struct {
 
 func (x *ConnectNetworkResponse) Reset() {
 	*x = ConnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9625,7 +9873,7 @@ func (x *ConnectNetworkResponse) String() string {
 func (*ConnectNetworkResponse) ProtoMessage() {}
 
 func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9638,7 +9886,7 @@ func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ConnectNetworkResponse) GetTask() *Task {
@@ -9665,7 +9913,7 @@ type DisconnectNetworkRequest struct {
 
 func (x *DisconnectNetworkRequest) Reset() {
 	*x = DisconnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9677,7 +9925,7 @@ func (x *DisconnectNetworkRequest) String() string {
 func (*DisconnectNetworkRequest) ProtoMessage() {}
 
 func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9690,7 +9938,7 @@ func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *DisconnectNetworkRequest) GetNetwork() string {
@@ -9717,7 +9965,7 @@ type DisconnectNetworkResponse struct {
 
 func (x *DisconnectNetworkResponse) Reset() {
 	*x = DisconnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9729,7 +9977,7 @@ func (x *DisconnectNetworkResponse) String() string {
 func (*DisconnectNetworkResponse) ProtoMessage() {}
 
 func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9742,7 +9990,7 @@ func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *DisconnectNetworkResponse) GetTask() *Task {
@@ -9773,7 +10021,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9785,7 +10033,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9798,7 +10046,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *WatchRequest) GetServices() []string {
@@ -9851,7 +10099,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9863,7 +10111,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9876,7 +10124,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *WatchResponse) GetServices() []*Service {
@@ -9924,7 +10172,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9936,7 +10184,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9949,7 +10197,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *EventsRequest) GetSinceMs() int64 {
@@ -9982,7 +10230,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9994,7 +10242,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10007,7 +10255,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Event) GetAtMs() int64 {
@@ -10078,7 +10326,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10090,7 +10338,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10103,7 +10351,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
@@ -10129,7 +10377,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10141,7 +10389,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10154,7 +10402,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *CreateServiceResponse) GetService() *Service {
@@ -10183,7 +10431,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10195,7 +10443,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10208,7 +10456,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *UpdateServiceRequest) GetRef() string {
@@ -10283,7 +10531,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10295,7 +10543,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10308,7 +10556,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *UpdateServiceResponse) GetService() *Service {
@@ -10327,7 +10575,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10339,7 +10587,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10352,7 +10600,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListServicesRequest) GetRefs() []string {
@@ -10371,7 +10619,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10383,7 +10631,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10396,7 +10644,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -10415,7 +10663,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10427,7 +10675,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10440,7 +10688,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RemoveServiceRequest) GetRef() string {
@@ -10458,7 +10706,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10470,7 +10718,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10483,7 +10731,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 type CreateTaskRequest struct {
@@ -10502,7 +10750,7 @@ type CreateTaskRequest struct {
 
 func (x *CreateTaskRequest) Reset() {
 	*x = CreateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10514,7 +10762,7 @@ func (x *CreateTaskRequest) String() string {
 func (*CreateTaskRequest) ProtoMessage() {}
 
 func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10527,7 +10775,7 @@ func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskRequest.ProtoReflect.Descriptor instead.
 func (*CreateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CreateTaskRequest) GetName() string {
@@ -10595,7 +10843,7 @@ type CreateTaskResponse struct {
 
 func (x *CreateTaskResponse) Reset() {
 	*x = CreateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10607,7 +10855,7 @@ func (x *CreateTaskResponse) String() string {
 func (*CreateTaskResponse) ProtoMessage() {}
 
 func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10620,7 +10868,7 @@ func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskResponse.ProtoReflect.Descriptor instead.
 func (*CreateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CreateTaskResponse) GetTask() *Task {
@@ -10642,7 +10890,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10654,7 +10902,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10667,7 +10915,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListTasksRequest) GetRefs() []string {
@@ -10707,7 +10955,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10719,7 +10967,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10732,7 +10980,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -10753,7 +11001,7 @@ type StopTaskRequest struct {
 
 func (x *StopTaskRequest) Reset() {
 	*x = StopTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10765,7 +11013,7 @@ func (x *StopTaskRequest) String() string {
 func (*StopTaskRequest) ProtoMessage() {}
 
 func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10778,7 +11026,7 @@ func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
 func (*StopTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *StopTaskRequest) GetRef() string {
@@ -10810,7 +11058,7 @@ type StopTaskResponse struct {
 
 func (x *StopTaskResponse) Reset() {
 	*x = StopTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10822,7 +11070,7 @@ func (x *StopTaskResponse) String() string {
 func (*StopTaskResponse) ProtoMessage() {}
 
 func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10835,7 +11083,7 @@ func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
 func (*StopTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 type StartTaskRequest struct {
@@ -10851,7 +11099,7 @@ type StartTaskRequest struct {
 
 func (x *StartTaskRequest) Reset() {
 	*x = StartTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10863,7 +11111,7 @@ func (x *StartTaskRequest) String() string {
 func (*StartTaskRequest) ProtoMessage() {}
 
 func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10876,7 +11124,7 @@ func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *StartTaskRequest) GetRef() string {
@@ -10923,7 +11171,7 @@ type StartTaskResponse struct {
 
 func (x *StartTaskResponse) Reset() {
 	*x = StartTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10935,7 +11183,7 @@ func (x *StartTaskResponse) String() string {
 func (*StartTaskResponse) ProtoMessage() {}
 
 func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10948,7 +11196,7 @@ func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *StartTaskResponse) GetTask() *Task {
@@ -10968,7 +11216,7 @@ type RenameTaskRequest struct {
 
 func (x *RenameTaskRequest) Reset() {
 	*x = RenameTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10980,7 +11228,7 @@ func (x *RenameTaskRequest) String() string {
 func (*RenameTaskRequest) ProtoMessage() {}
 
 func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10993,7 +11241,7 @@ func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskRequest.ProtoReflect.Descriptor instead.
 func (*RenameTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *RenameTaskRequest) GetRef() string {
@@ -11019,7 +11267,7 @@ type RenameTaskResponse struct {
 
 func (x *RenameTaskResponse) Reset() {
 	*x = RenameTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11031,7 +11279,7 @@ func (x *RenameTaskResponse) String() string {
 func (*RenameTaskResponse) ProtoMessage() {}
 
 func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11044,7 +11292,7 @@ func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskResponse.ProtoReflect.Descriptor instead.
 func (*RenameTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *RenameTaskResponse) GetTask() *Task {
@@ -11068,7 +11316,7 @@ type UpdateTaskRequest struct {
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11080,7 +11328,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11093,7 +11341,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *UpdateTaskRequest) GetRef() string {
@@ -11149,7 +11397,7 @@ type ListAttachableRequest struct {
 
 func (x *ListAttachableRequest) Reset() {
 	*x = ListAttachableRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11161,7 +11409,7 @@ func (x *ListAttachableRequest) String() string {
 func (*ListAttachableRequest) ProtoMessage() {}
 
 func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11174,7 +11422,7 @@ func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ListAttachableRequest) GetNode() string {
@@ -11208,7 +11456,7 @@ type ListAttachableResponse struct {
 
 func (x *ListAttachableResponse) Reset() {
 	*x = ListAttachableResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11220,7 +11468,7 @@ func (x *ListAttachableResponse) String() string {
 func (*ListAttachableResponse) ProtoMessage() {}
 
 func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11233,7 +11481,7 @@ func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ListAttachableResponse) GetNetworks() []*Network {
@@ -11262,7 +11510,7 @@ type ListAttachedRequest struct {
 
 func (x *ListAttachedRequest) Reset() {
 	*x = ListAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11274,7 +11522,7 @@ func (x *ListAttachedRequest) String() string {
 func (*ListAttachedRequest) ProtoMessage() {}
 
 func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11287,7 +11535,7 @@ func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *ListAttachedRequest) GetNode() string {
@@ -11327,7 +11575,7 @@ type ListAttachedResponse struct {
 
 func (x *ListAttachedResponse) Reset() {
 	*x = ListAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11339,7 +11587,7 @@ func (x *ListAttachedResponse) String() string {
 func (*ListAttachedResponse) ProtoMessage() {}
 
 func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11352,7 +11600,7 @@ func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ListAttachedResponse) GetTasks() []*Task {
@@ -11381,7 +11629,7 @@ type ChangeAttachedRequest struct {
 
 func (x *ChangeAttachedRequest) Reset() {
 	*x = ChangeAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11393,7 +11641,7 @@ func (x *ChangeAttachedRequest) String() string {
 func (*ChangeAttachedRequest) ProtoMessage() {}
 
 func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11406,7 +11654,7 @@ func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ChangeAttachedRequest) GetNode() string {
@@ -11527,7 +11775,7 @@ type ChangeAttachedResponse struct {
 
 func (x *ChangeAttachedResponse) Reset() {
 	*x = ChangeAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11539,7 +11787,7 @@ func (x *ChangeAttachedResponse) String() string {
 func (*ChangeAttachedResponse) ProtoMessage() {}
 
 func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11552,7 +11800,7 @@ func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ChangeAttachedResponse) GetTask() *Task {
@@ -11580,7 +11828,7 @@ type OfferAddressRequest struct {
 
 func (x *OfferAddressRequest) Reset() {
 	*x = OfferAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11592,7 +11840,7 @@ func (x *OfferAddressRequest) String() string {
 func (*OfferAddressRequest) ProtoMessage() {}
 
 func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11605,7 +11853,7 @@ func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
 func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *OfferAddressRequest) GetNode() string {
@@ -11638,7 +11886,7 @@ type OfferAddressResponse struct {
 
 func (x *OfferAddressResponse) Reset() {
 	*x = OfferAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11650,7 +11898,7 @@ func (x *OfferAddressResponse) String() string {
 func (*OfferAddressResponse) ProtoMessage() {}
 
 func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11663,7 +11911,7 @@ func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
 func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *OfferAddressResponse) GetAddr() string {
@@ -11688,7 +11936,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11700,7 +11948,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11713,7 +11961,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Attached) GetId() string {
@@ -11767,7 +12015,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11779,7 +12027,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11792,7 +12040,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -11811,7 +12059,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11823,7 +12071,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11836,7 +12084,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -11855,7 +12103,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11867,7 +12115,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11880,7 +12128,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -11904,7 +12152,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11916,7 +12164,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11929,7 +12177,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -11983,7 +12231,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11995,7 +12243,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12008,7 +12256,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -12028,7 +12276,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12040,7 +12288,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12053,7 +12301,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -12078,7 +12326,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12090,7 +12338,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12103,7 +12351,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 type JoinNodeRequest struct {
@@ -12118,7 +12366,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12130,7 +12378,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12143,7 +12391,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -12188,7 +12436,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12200,7 +12448,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12213,7 +12461,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -12270,7 +12518,7 @@ type AdoptRequest struct {
 
 func (x *AdoptRequest) Reset() {
 	*x = AdoptRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12282,7 +12530,7 @@ func (x *AdoptRequest) String() string {
 func (*AdoptRequest) ProtoMessage() {}
 
 func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12295,7 +12543,7 @@ func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptRequest.ProtoReflect.Descriptor instead.
 func (*AdoptRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *AdoptRequest) GetNode() string {
@@ -12328,7 +12576,7 @@ type AdoptResponse struct {
 
 func (x *AdoptResponse) Reset() {
 	*x = AdoptResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12340,7 +12588,7 @@ func (x *AdoptResponse) String() string {
 func (*AdoptResponse) ProtoMessage() {}
 
 func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12353,7 +12601,7 @@ func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptResponse.ProtoReflect.Descriptor instead.
 func (*AdoptResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *AdoptResponse) GetTasks() []*Task {
@@ -12374,7 +12622,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12386,7 +12634,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12399,7 +12647,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -12427,7 +12675,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12439,7 +12687,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12452,7 +12700,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -12472,7 +12720,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12484,7 +12732,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12497,7 +12745,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -12525,7 +12773,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12537,7 +12785,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12550,7 +12798,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Lock) GetKey() string {
@@ -12577,7 +12825,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12589,7 +12837,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12602,7 +12850,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -12620,7 +12868,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12632,7 +12880,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12645,7 +12893,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 type ShowTokenRequest struct {
@@ -12657,7 +12905,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12669,7 +12917,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12682,7 +12930,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -12703,7 +12951,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12715,7 +12963,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12728,7 +12976,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -12761,7 +13009,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12773,7 +13021,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12786,7 +13034,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -12805,7 +13053,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12817,7 +13065,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12830,7 +13078,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -12848,7 +13096,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12860,7 +13108,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12873,7 +13121,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 type ShowCAResponse struct {
@@ -12889,7 +13137,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12901,7 +13149,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12914,7 +13162,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -12961,7 +13209,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12973,7 +13221,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12986,7 +13234,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -13005,7 +13253,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13017,7 +13265,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13030,7 +13278,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -13048,7 +13296,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13060,7 +13308,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13073,7 +13321,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 type RotateCAResponse struct {
@@ -13085,7 +13333,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13097,7 +13345,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13110,7 +13358,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -13129,7 +13377,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13141,7 +13389,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13154,7 +13402,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -13175,7 +13423,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13187,7 +13435,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13200,7 +13448,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -13233,7 +13481,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13245,7 +13493,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13258,7 +13506,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -13277,7 +13525,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13289,7 +13537,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13302,7 +13550,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -13324,7 +13572,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13336,7 +13584,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13349,7 +13597,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -13389,7 +13637,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13401,7 +13649,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13414,7 +13662,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -13437,7 +13685,7 @@ type ReplaceBlobRequest struct {
 
 func (x *ReplaceBlobRequest) Reset() {
 	*x = ReplaceBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13449,7 +13697,7 @@ func (x *ReplaceBlobRequest) String() string {
 func (*ReplaceBlobRequest) ProtoMessage() {}
 
 func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13462,7 +13710,7 @@ func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ReplaceBlobRequest) GetBlob() *Blob {
@@ -13488,7 +13736,7 @@ type ReplaceBlobResponse struct {
 
 func (x *ReplaceBlobResponse) Reset() {
 	*x = ReplaceBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13500,7 +13748,7 @@ func (x *ReplaceBlobResponse) String() string {
 func (*ReplaceBlobResponse) ProtoMessage() {}
 
 func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13513,7 +13761,7 @@ func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *ReplaceBlobResponse) GetBlob() *Blob {
@@ -13533,7 +13781,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13545,7 +13793,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13558,7 +13806,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -13584,7 +13832,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13596,7 +13844,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13609,7 +13857,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -13629,7 +13877,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13641,7 +13889,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13654,7 +13902,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -13679,7 +13927,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13691,7 +13939,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13704,7 +13952,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 type TaskBlobsRequest struct {
@@ -13717,7 +13965,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13729,7 +13977,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13742,7 +13990,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -13768,7 +14016,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13780,7 +14028,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13793,7 +14041,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -13814,7 +14062,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13826,7 +14074,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13839,7 +14087,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *RenewLeasesRequest) GetNode() string {
@@ -13873,7 +14121,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13885,7 +14133,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13898,7 +14146,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []string {
@@ -13931,7 +14179,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13943,7 +14191,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13956,7 +14204,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
@@ -14019,7 +14267,7 @@ type CheckChangesRequest struct {
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14031,7 +14279,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14044,7 +14292,7 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
@@ -14063,7 +14311,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14075,7 +14323,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14088,7 +14336,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -14110,7 +14358,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14122,7 +14370,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14135,7 +14383,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -14194,7 +14442,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14206,7 +14454,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14219,7 +14467,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -14347,7 +14595,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14359,7 +14607,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14372,7 +14620,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -14414,7 +14662,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14426,7 +14674,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14439,7 +14687,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -14502,9 +14750,11 @@ type ReportRequest struct {
 	Halting bool `protobuf:"varint,22,opt,name=halting,proto3" json:"halting,omitempty"` // its machine goes down, and with it all that runs there
 	// The images that the node has: a sum of the list in each report, the list itself
 	// when it changed, or when the leader asks for it.
-	Encrypts        bool                     `protobuf:"varint,50,opt,name=encrypts,proto3" json:"encrypts,omitempty"` // see NodeInfo
-	EncryptsWhy     string                   `protobuf:"bytes,51,opt,name=encrypts_why,json=encryptsWhy,proto3" json:"encrypts_why,omitempty"`
-	EncryptionKeys  []*EncryptionKey         `protobuf:"bytes,52,rep,name=encryption_keys,json=encryptionKeys,proto3" json:"encryption_keys,omitempty"`
+	Encrypts       bool             `protobuf:"varint,50,opt,name=encrypts,proto3" json:"encrypts,omitempty"` // see NodeInfo
+	EncryptsWhy    string           `protobuf:"bytes,51,opt,name=encrypts_why,json=encryptsWhy,proto3" json:"encrypts_why,omitempty"`
+	EncryptionKeys []*EncryptionKey `protobuf:"bytes,52,rep,name=encryption_keys,json=encryptionKeys,proto3" json:"encryption_keys,omitempty"`
+	// Why the node has not completed a step that turns encryption on, by network ID. The cluster's step has the key "".
+	EncryptingWaits map[string]string        `protobuf:"bytes,130,rep,name=encrypting_waits,json=encryptingWaits,proto3" json:"encrypting_waits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	ImagesSum       uint64                   `protobuf:"fixed64,23,opt,name=images_sum,json=imagesSum,proto3" json:"images_sum,omitempty"`
 	Images          []*HeldImage             `protobuf:"bytes,24,rep,name=images,proto3" json:"images,omitempty"`
 	Findings        map[string]*Finding      `protobuf:"bytes,60,rep,name=findings,proto3" json:"findings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                             // by the task's ID
@@ -14523,7 +14773,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14535,7 +14785,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14548,7 +14798,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -14747,6 +14997,13 @@ func (x *ReportRequest) GetEncryptionKeys() []*EncryptionKey {
 	return nil
 }
 
+func (x *ReportRequest) GetEncryptingWaits() map[string]string {
+	if x != nil {
+		return x.EncryptingWaits
+	}
+	return nil
+}
+
 func (x *ReportRequest) GetImagesSum() uint64 {
 	if x != nil {
 		return x.ImagesSum
@@ -14843,7 +15100,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14855,7 +15112,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14868,7 +15125,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *HeldImage) GetName() string {
@@ -14909,7 +15166,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14921,7 +15178,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14934,7 +15191,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -14961,7 +15218,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14973,7 +15230,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14986,7 +15243,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -15012,7 +15269,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15024,7 +15281,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15037,7 +15294,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -15064,7 +15321,7 @@ type ImageNeed struct {
 
 func (x *ImageNeed) Reset() {
 	*x = ImageNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15076,7 +15333,7 @@ func (x *ImageNeed) String() string {
 func (*ImageNeed) ProtoMessage() {}
 
 func (x *ImageNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15089,7 +15346,7 @@ func (x *ImageNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageNeed.ProtoReflect.Descriptor instead.
 func (*ImageNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *ImageNeed) GetKey() string {
@@ -15151,7 +15408,7 @@ type CheckImagesRequest struct {
 
 func (x *CheckImagesRequest) Reset() {
 	*x = CheckImagesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15163,7 +15420,7 @@ func (x *CheckImagesRequest) String() string {
 func (*CheckImagesRequest) ProtoMessage() {}
 
 func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15176,7 +15433,7 @@ func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesRequest.ProtoReflect.Descriptor instead.
 func (*CheckImagesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *CheckImagesRequest) GetNode() string {
@@ -15202,7 +15459,7 @@ type CheckImagesResponse struct {
 
 func (x *CheckImagesResponse) Reset() {
 	*x = CheckImagesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15214,7 +15471,7 @@ func (x *CheckImagesResponse) String() string {
 func (*CheckImagesResponse) ProtoMessage() {}
 
 func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15227,7 +15484,7 @@ func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesResponse.ProtoReflect.Descriptor instead.
 func (*CheckImagesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *CheckImagesResponse) GetNeeds() []*ImageNeed {
@@ -15245,7 +15502,7 @@ type ListImageNeedsRequest struct {
 
 func (x *ListImageNeedsRequest) Reset() {
 	*x = ListImageNeedsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15257,7 +15514,7 @@ func (x *ListImageNeedsRequest) String() string {
 func (*ListImageNeedsRequest) ProtoMessage() {}
 
 func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15270,7 +15527,7 @@ func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 type ListImageNeedsResponse struct {
@@ -15282,7 +15539,7 @@ type ListImageNeedsResponse struct {
 
 func (x *ListImageNeedsResponse) Reset() {
 	*x = ListImageNeedsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15294,7 +15551,7 @@ func (x *ListImageNeedsResponse) String() string {
 func (*ListImageNeedsResponse) ProtoMessage() {}
 
 func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15307,7 +15564,7 @@ func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *ListImageNeedsResponse) GetNeeds() []*ImageNeed {
@@ -15329,7 +15586,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15341,7 +15598,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15354,7 +15611,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -15393,7 +15650,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15405,7 +15662,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15418,7 +15675,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -15484,7 +15741,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15496,7 +15753,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15509,7 +15766,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -15620,7 +15877,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15632,7 +15889,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15645,7 +15902,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -15773,7 +16030,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15785,7 +16042,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15798,7 +16055,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -15860,7 +16117,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15872,7 +16129,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15885,7 +16142,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -15916,7 +16173,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15928,7 +16185,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15941,7 +16198,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -15999,7 +16256,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16011,7 +16268,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16024,7 +16281,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -16071,7 +16328,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16083,7 +16340,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16096,7 +16353,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -16122,7 +16379,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16134,7 +16391,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16147,7 +16404,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -16221,7 +16478,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16233,7 +16490,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16246,7 +16503,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -16307,7 +16564,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16319,7 +16576,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16332,7 +16589,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -16351,7 +16608,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16363,7 +16620,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16376,7 +16633,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -16395,7 +16652,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16407,7 +16664,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16420,7 +16677,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -16443,7 +16700,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16455,7 +16712,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16468,7 +16725,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -16507,7 +16764,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16519,7 +16776,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16532,7 +16789,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 type FlowsResponse struct {
@@ -16545,7 +16802,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16557,7 +16814,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16570,7 +16827,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -16603,7 +16860,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16615,7 +16872,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16628,7 +16885,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -16703,7 +16960,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16715,7 +16972,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16728,7 +16985,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -16832,7 +17089,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16844,7 +17101,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16857,7 +17114,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -16883,7 +17140,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16895,7 +17152,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16908,7 +17165,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -16932,7 +17189,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16944,7 +17201,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16957,7 +17214,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -17021,7 +17278,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17033,7 +17290,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17046,7 +17303,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -17176,7 +17433,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17188,7 +17445,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17201,7 +17458,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 type TasksResponse struct {
@@ -17213,7 +17470,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17225,7 +17482,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17238,7 +17495,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -17258,7 +17515,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17270,7 +17527,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17283,7 +17540,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -17311,7 +17568,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17323,7 +17580,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17336,7 +17593,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -17388,7 +17645,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17400,7 +17657,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17413,7 +17670,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -17537,7 +17794,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17549,7 +17806,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17562,7 +17819,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -17580,7 +17837,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17592,7 +17849,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17605,7 +17862,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 type RegistryLoginRequest struct {
@@ -17617,7 +17874,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17629,7 +17886,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17642,7 +17899,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -17660,7 +17917,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17672,7 +17929,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17685,7 +17942,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 type VolumeKeepRequest struct {
@@ -17697,7 +17954,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17709,7 +17966,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17722,7 +17979,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -17740,7 +17997,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17752,7 +18009,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17765,7 +18022,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 type StatsRequest struct {
@@ -17778,7 +18035,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17790,7 +18047,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17803,7 +18060,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -17832,7 +18089,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17844,7 +18101,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17857,7 +18114,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -17897,7 +18154,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17909,7 +18166,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17922,7 +18179,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -17943,7 +18200,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17955,7 +18212,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17968,7 +18225,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -18008,7 +18265,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18020,7 +18277,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18033,7 +18290,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -18132,7 +18389,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18144,7 +18401,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18157,7 +18414,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -18182,7 +18439,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18194,7 +18451,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18207,7 +18464,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
 }
 
 type ExecResponse struct {
@@ -18224,7 +18481,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18236,7 +18493,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18249,7 +18506,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -18321,7 +18578,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18333,7 +18590,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18346,7 +18603,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -18399,7 +18656,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18411,7 +18668,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18424,7 +18681,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -18488,7 +18745,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18500,7 +18757,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18513,7 +18770,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *CopySource) GetPath() string {
@@ -18551,7 +18808,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18563,7 +18820,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18576,7 +18833,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -18651,7 +18908,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18663,7 +18920,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18676,7 +18933,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -18770,7 +19027,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18782,7 +19039,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18795,7 +19052,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *ForwardRequest) GetTask() string {
@@ -18837,7 +19094,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18849,7 +19106,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18862,7 +19119,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -18890,7 +19147,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18902,7 +19159,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18915,7 +19172,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -18947,7 +19204,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18959,7 +19216,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18972,7 +19229,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
 }
 
 type PauseRequest struct {
@@ -18985,7 +19242,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18997,7 +19254,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19010,7 +19267,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -19035,7 +19292,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19047,7 +19304,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19060,7 +19317,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
 }
 
 type LimitRequest struct {
@@ -19073,7 +19330,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19085,7 +19342,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19098,7 +19355,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -19123,7 +19380,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19135,7 +19392,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19148,7 +19405,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
 }
 
 type ChangesRequest struct {
@@ -19160,7 +19417,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19172,7 +19429,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19185,7 +19442,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -19204,7 +19461,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19216,7 +19473,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19229,7 +19486,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -19248,7 +19505,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19260,7 +19517,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19273,7 +19530,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -19292,7 +19549,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19304,7 +19561,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19317,7 +19574,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -19341,7 +19598,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19353,7 +19610,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19366,7 +19623,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -19420,7 +19677,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19432,7 +19689,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19445,7 +19702,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -19465,7 +19722,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19477,7 +19734,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19490,7 +19747,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -19516,7 +19773,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19528,7 +19785,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19541,7 +19798,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -19560,7 +19817,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19572,7 +19829,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19585,7 +19842,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -19604,7 +19861,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19616,7 +19873,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19629,7 +19886,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -19647,7 +19904,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19659,7 +19916,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19672,7 +19929,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
 }
 
 type SaveSnapshotResponse struct {
@@ -19684,7 +19941,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19696,7 +19953,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19709,7 +19966,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -19736,7 +19993,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19748,7 +20005,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19761,7 +20018,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *Image) GetName() string {
@@ -19835,7 +20092,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19847,7 +20104,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19860,7 +20117,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
 }
 
 type ImageListResponse struct {
@@ -19873,7 +20130,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19885,7 +20142,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19898,7 +20155,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -19926,7 +20183,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19938,7 +20195,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19951,7 +20208,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -19988,7 +20245,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20000,7 +20257,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20013,7 +20270,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -20064,7 +20321,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20076,7 +20333,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20089,7 +20346,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -20130,7 +20387,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20142,7 +20399,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20155,7 +20412,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -20183,7 +20440,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20195,7 +20452,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20208,7 +20465,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -20242,7 +20499,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20254,7 +20511,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20267,7 +20524,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -20298,7 +20555,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20310,7 +20567,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20323,7 +20580,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -20365,7 +20622,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20377,7 +20634,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20390,7 +20647,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -20424,7 +20681,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20436,7 +20693,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20449,7 +20706,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -20478,7 +20735,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20490,7 +20747,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20503,7 +20760,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -20543,7 +20800,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20555,7 +20812,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20568,7 +20825,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -20588,7 +20845,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20600,7 +20857,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20613,7 +20870,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -20640,7 +20897,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20652,7 +20909,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20665,7 +20922,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -20691,7 +20948,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20703,7 +20960,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20716,7 +20973,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -20737,7 +20994,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20749,7 +21006,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20762,7 +21019,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -20787,7 +21044,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20799,7 +21056,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20812,7 +21069,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
 }
 
 type ImageSaveRequest struct {
@@ -20824,7 +21081,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20836,7 +21093,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20849,7 +21106,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -20868,7 +21125,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20880,7 +21137,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20893,7 +21150,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -20915,7 +21172,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20927,7 +21184,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20940,7 +21197,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -20984,7 +21241,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20996,7 +21253,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21009,7 +21266,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -21058,7 +21315,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21070,7 +21327,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21083,7 +21340,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -21125,7 +21382,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21137,7 +21394,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21150,7 +21407,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
 }
 
 func (x *Volume) GetName() string {
@@ -21233,7 +21490,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21245,7 +21502,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21258,7 +21515,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
 }
 
 func (x *VolumeListRequest) GetNeeds() bool {
@@ -21288,7 +21545,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21300,7 +21557,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21313,7 +21570,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -21363,7 +21620,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21375,7 +21632,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21388,7 +21645,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -21428,7 +21685,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21440,7 +21697,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21453,7 +21710,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -21473,7 +21730,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21485,7 +21742,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21498,7 +21755,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -21523,7 +21780,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21535,7 +21792,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21548,7 +21805,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
 }
 
 type VolumeExportRequest struct {
@@ -21561,7 +21818,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21573,7 +21830,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21586,7 +21843,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -21615,7 +21872,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21627,7 +21884,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21640,7 +21897,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -21681,7 +21938,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21693,7 +21950,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21706,7 +21963,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -21731,7 +21988,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21743,7 +22000,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21756,7 +22013,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
 }
 
 type VolumeReadRequest struct {
@@ -21772,7 +22029,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21784,7 +22041,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21797,7 +22054,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -21845,7 +22102,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21857,7 +22114,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21870,7 +22127,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -21899,7 +22156,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21911,7 +22168,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21924,7 +22181,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -21958,7 +22215,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21970,7 +22227,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21983,7 +22240,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -22001,7 +22258,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22013,7 +22270,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22026,7 +22283,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
 }
 
 type InfoRequest struct {
@@ -22037,7 +22294,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22049,7 +22306,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22062,7 +22319,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
 }
 
 type InfoResponse struct {
@@ -22102,7 +22359,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22114,7 +22371,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22127,7 +22384,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -22340,7 +22597,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22352,7 +22609,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22365,7 +22622,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
 }
 
 func (x *Machine) GetSystem() string {
@@ -22424,7 +22681,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22436,7 +22693,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22449,7 +22706,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -22544,7 +22801,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22556,7 +22813,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22569,7 +22826,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -22639,7 +22896,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22651,7 +22908,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22664,7 +22921,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -22740,7 +22997,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22752,7 +23009,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22765,7 +23022,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -22791,7 +23048,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22803,7 +23060,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22816,7 +23073,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{334}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -22834,7 +23091,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22846,7 +23103,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22859,7 +23116,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{335}
 }
 
 type DoctorRequest struct {
@@ -22870,7 +23127,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22882,7 +23139,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22895,7 +23152,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{336}
 }
 
 type DoctorResponse struct {
@@ -22908,7 +23165,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22920,7 +23177,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22933,7 +23190,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -22961,7 +23218,7 @@ type LANReport_Device struct {
 
 func (x *LANReport_Device) Reset() {
 	*x = LANReport_Device{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22973,7 +23230,7 @@ func (x *LANReport_Device) String() string {
 func (*LANReport_Device) ProtoMessage() {}
 
 func (x *LANReport_Device) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23014,7 +23271,7 @@ type LANReport_Taken struct {
 
 func (x *LANReport_Taken) Reset() {
 	*x = LANReport_Taken{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23026,7 +23283,7 @@ func (x *LANReport_Taken) String() string {
 func (*LANReport_Taken) ProtoMessage() {}
 
 func (x *LANReport_Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23072,7 +23329,7 @@ type Outside_Server struct {
 
 func (x *Outside_Server) Reset() {
 	*x = Outside_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23084,7 +23341,7 @@ func (x *Outside_Server) String() string {
 func (*Outside_Server) ProtoMessage() {}
 
 func (x *Outside_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23160,7 +23417,7 @@ type Outside_StandIn struct {
 
 func (x *Outside_StandIn) Reset() {
 	*x = Outside_StandIn{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23172,7 +23429,7 @@ func (x *Outside_StandIn) String() string {
 func (*Outside_StandIn) ProtoMessage() {}
 
 func (x *Outside_StandIn) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23212,7 +23469,7 @@ type Outside_FailedLookup struct {
 
 func (x *Outside_FailedLookup) Reset() {
 	*x = Outside_FailedLookup{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23224,7 +23481,7 @@ func (x *Outside_FailedLookup) String() string {
 func (*Outside_FailedLookup) ProtoMessage() {}
 
 func (x *Outside_FailedLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23266,7 +23523,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23278,7 +23535,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23333,7 +23590,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23345,7 +23602,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23392,7 +23649,7 @@ type NameScope_Private struct {
 
 func (x *NameScope_Private) Reset() {
 	*x = NameScope_Private{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23404,7 +23661,7 @@ func (x *NameScope_Private) String() string {
 func (*NameScope_Private) ProtoMessage() {}
 
 func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23444,7 +23701,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23456,7 +23713,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23469,7 +23726,7 @@ func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus_Obstacle.ProtoReflect.Descriptor instead.
 func (*AddressStatus_Obstacle) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112, 0}
 }
 
 func (x *AddressStatus_Obstacle) GetNode() string {
@@ -23498,7 +23755,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23510,7 +23767,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23523,7 +23780,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -23566,7 +23823,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23578,7 +23835,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23591,7 +23848,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -23632,7 +23889,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23644,7 +23901,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23657,7 +23914,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207, 0}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -23685,7 +23942,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23697,7 +23954,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23710,7 +23967,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206, 4}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210, 5}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -23751,7 +24008,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23763,7 +24020,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23776,7 +24033,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -23848,7 +24105,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23860,7 +24117,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23873,7 +24130,7 @@ func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Queued.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Queued) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 0}
 }
 
 func (x *ListVolumesResponse_Queued) GetService() string {
@@ -23920,7 +24177,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23932,7 +24189,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23945,7 +24202,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 1}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -23997,7 +24254,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24009,7 +24266,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24022,7 +24279,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -24071,7 +24328,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24083,7 +24340,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24096,7 +24353,7 @@ func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Guard.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Guard) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230, 0}
 }
 
 func (x *SyncVolumesResponse_Guard) GetName() string {
@@ -24126,7 +24383,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24138,7 +24395,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24151,7 +24408,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230, 1}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -24197,7 +24454,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24209,7 +24466,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24222,7 +24479,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -24289,7 +24546,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24301,7 +24558,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24314,7 +24571,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -24366,7 +24623,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24378,7 +24635,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24391,7 +24648,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -24448,7 +24705,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24460,7 +24717,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24473,7 +24730,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -24534,7 +24791,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24546,7 +24803,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24559,7 +24816,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -24723,7 +24980,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24735,7 +24992,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24748,7 +25005,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -24792,7 +25049,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24804,7 +25061,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24817,7 +25074,7 @@ func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Machine.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255, 2}
 }
 
 func (x *StatsResponse_Machine) GetCpus() uint32 {
@@ -24866,7 +25123,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24878,7 +25135,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24891,7 +25148,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -24928,7 +25185,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24940,7 +25197,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24953,7 +25210,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -25014,7 +25271,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25026,7 +25283,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25039,7 +25296,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -25157,7 +25414,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25169,7 +25426,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25182,7 +25439,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -25214,7 +25471,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25226,7 +25483,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25239,7 +25496,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -25301,7 +25558,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25313,7 +25570,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25326,7 +25583,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -25357,7 +25614,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25369,7 +25626,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25382,7 +25639,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -25442,7 +25699,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25454,7 +25711,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25467,7 +25724,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -25523,7 +25780,7 @@ var File_shoal_v1_shoal_proto protoreflect.FileDescriptor
 
 const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
-	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\x8e\t\n" +
+	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\xfa\t\n" +
 	"\aNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -25549,7 +25806,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\aconfigs\x18\x18 \x03(\v2\x1e.shoal.v1.Network.ConfigsEntryR\aconfigs\x12\x1f\n" +
 	"\vconfig_from\x18\x19 \x01(\tR\n" +
 	"configFrom\x128\n" +
-	"\aparents\x18\x1a \x03(\v2\x1e.shoal.v1.Network.ParentsEntryR\aparents\x1a9\n" +
+	"\aparents\x18\x1a \x03(\v2\x1e.shoal.v1.Network.ParentsEntryR\aparents\x12\x1f\n" +
+	"\n" +
+	"encrypting\x18\x82\x01 \x01(\tR\n" +
+	"encrypting\x12\x1d\n" +
+	"\tconverted\x18\x83\x01 \x01(\bR\tconverted\x12*\n" +
+	"\x10encrypting_waits\x18\x84\x01 \x03(\tR\x0fencryptingWaits\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -25607,13 +25869,19 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"encryption\x18\x01 \x01(\v2\x14.shoal.v1.EncryptionR\n" +
 	"encryption\x12\x14\n" +
-	"\x05waits\x18\x02 \x03(\tR\x05waits\"e\n" +
+	"\x05waits\x18\x02 \x03(\tR\x05waits\"\xd9\x01\n" +
 	"\n" +
 	"Encryption\x12\x12\n" +
 	"\x04keep\x18\x01 \x01(\x04R\x04keep\x12\x10\n" +
 	"\x03use\x18\x02 \x01(\x04R\x03use\x12\x16\n" +
 	"\x06newest\x18\x03 \x01(\x04R\x06newest\x12\x19\n" +
-	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\"\xc0\x01\n" +
+	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x1b\n" +
+	"\bconverts\x18\x82\x01 \x01(\bR\bconverts\x12 \n" +
+	"\vplain_relay\x18\x83\x01 \x01(\bR\n" +
+	"plainRelay\x12\x11\n" +
+	"\x03all\x18\x84\x01 \x01(\tR\x03all\x12 \n" +
+	"\vall_version\x18\x85\x01 \x01(\x04R\n" +
+	"allVersion\"\xc0\x01\n" +
 	"\x11NetworkAttachment\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x18\n" +
 	"\aaliases\x18\x02 \x03(\tR\aaliases\x12\x14\n" +
@@ -26205,13 +26473,17 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"updated_ms\x18\x06 \x01(\x03R\tupdatedMsB\x0f\n" +
 	"\r_task_history\"\x14\n" +
-	"\x12ShowClusterRequest\"\xf5\x01\n" +
+	"\x12ShowClusterRequest\"\xc2\x02\n" +
 	"\x13ShowClusterResponse\x12+\n" +
 	"\acluster\x18\x01 \x01(\v2\x11.shoal.v1.ClusterR\acluster\x125\n" +
 	"\bsettings\x18\x02 \x01(\v2\x19.shoal.v1.ClusterSettingsR\bsettings\x12\x1f\n" +
 	"\bautolock\x18\x03 \x01(\bH\x00R\bautolock\x88\x01\x01\x12'\n" +
 	"\x0funlike_autolock\x18\x04 \x03(\tR\x0eunlikeAutolock\x12#\n" +
-	"\rmanagers_down\x18\x05 \x03(\tR\fmanagersDownB\v\n" +
+	"\rmanagers_down\x18\x05 \x03(\tR\fmanagersDown\x12\x1f\n" +
+	"\n" +
+	"encrypting\x18\x82\x01 \x01(\tR\n" +
+	"encrypting\x12*\n" +
+	"\x10encrypting_waits\x18\x83\x01 \x03(\tR\x0fencryptingWaitsB\v\n" +
 	"\t_autolock\"$\n" +
 	"\x12SetAutolockRequest\x12\x0e\n" +
 	"\x02on\x18\x01 \x01(\bR\x02on\"'\n" +
@@ -26435,7 +26707,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x14RemoveNetworkRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\"\x17\n" +
-	"\x15RemoveNetworkResponse\"\xd6\x03\n" +
+	"\x15RemoveNetworkResponse\"A\n" +
+	"\x15EncryptNetworkRequest\x12\x10\n" +
+	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x16\n" +
+	"\x06cancel\x18\x02 \x01(\bR\x06cancel\"E\n" +
+	"\x16EncryptNetworkResponse\x12+\n" +
+	"\anetwork\x18\x01 \x01(\v2\x11.shoal.v1.NetworkR\anetwork\"/\n" +
+	"\x15EncryptClusterRequest\x12\x16\n" +
+	"\x06cancel\x18\x01 \x01(\bR\x06cancel\"\x18\n" +
+	"\x16EncryptClusterResponse\"\xd6\x03\n" +
 	"\aAddress\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x125\n" +
@@ -26851,7 +27131,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xa0\x0f\n" +
+	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xbe\x10\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
 	"\x05tasks\x18\x02 \x03(\v2\".shoal.v1.ReportRequest.TasksEntryR\x05tasks\x12\x1d\n" +
@@ -26888,7 +27168,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\ahalting\x18\x16 \x01(\bR\ahalting\x12\x1a\n" +
 	"\bencrypts\x182 \x01(\bR\bencrypts\x12!\n" +
 	"\fencrypts_why\x183 \x01(\tR\vencryptsWhy\x12@\n" +
-	"\x0fencryption_keys\x184 \x03(\v2\x17.shoal.v1.EncryptionKeyR\x0eencryptionKeys\x12\x1d\n" +
+	"\x0fencryption_keys\x184 \x03(\v2\x17.shoal.v1.EncryptionKeyR\x0eencryptionKeys\x12X\n" +
+	"\x10encrypting_waits\x18\x82\x01 \x03(\v2,.shoal.v1.ReportRequest.EncryptingWaitsEntryR\x0fencryptingWaits\x12\x1d\n" +
 	"\n" +
 	"images_sum\x18\x17 \x01(\x06R\timagesSum\x12+\n" +
 	"\x06images\x18\x18 \x03(\v2\x13.shoal.v1.HeldImageR\x06images\x12A\n" +
@@ -26908,6 +27189,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
 	"\x05value\x18\x02 \x01(\v2\x14.shoal.v1.TaskStatusR\x05value:\x028\x01\x1a?\n" +
 	"\x11EngineLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
+	"\x14EncryptingWaitsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aN\n" +
 	"\rFindingsEntry\x12\x10\n" +
@@ -27693,11 +27977,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02op\x18\x04 \x01(\tR\x02op\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x14\n" +
-	"\x05tries\x18\a \x01(\x05R\x05tries2\x931\n" +
+	"\x05tries\x18\a \x01(\x05R\x05tries2\xbd2\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
 	"\rRemoveNetwork\x12\x1e.shoal.v1.RemoveNetworkRequest\x1a\x1f.shoal.v1.RemoveNetworkResponse\x12S\n" +
+	"\x0eEncryptNetwork\x12\x1f.shoal.v1.EncryptNetworkRequest\x1a .shoal.v1.EncryptNetworkResponse\x12S\n" +
 	"\x0eConnectNetwork\x12\x1f.shoal.v1.ConnectNetworkRequest\x1a .shoal.v1.ConnectNetworkResponse\x12\\\n" +
 	"\x11DisconnectNetwork\x12\".shoal.v1.DisconnectNetworkRequest\x1a#.shoal.v1.DisconnectNetworkResponse\x12P\n" +
 	"\rCreateAddress\x12\x1e.shoal.v1.CreateAddressRequest\x1a\x1f.shoal.v1.CreateAddressResponse\x12P\n" +
@@ -27754,7 +28039,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vRotateToken\x12\x1c.shoal.v1.RotateTokenRequest\x1a\x1d.shoal.v1.RotateTokenResponse\x12;\n" +
 	"\x06ShowCA\x12\x17.shoal.v1.ShowCARequest\x1a\x18.shoal.v1.ShowCAResponse\x12A\n" +
 	"\bRotateCA\x12\x19.shoal.v1.RotateCARequest\x1a\x1a.shoal.v1.RotateCAResponse\x12Y\n" +
-	"\x10RotateEncryption\x12!.shoal.v1.RotateEncryptionRequest\x1a\".shoal.v1.RotateEncryptionResponse\x12J\n" +
+	"\x10RotateEncryption\x12!.shoal.v1.RotateEncryptionRequest\x1a\".shoal.v1.RotateEncryptionResponse\x12S\n" +
+	"\x0eEncryptCluster\x12\x1f.shoal.v1.EncryptClusterRequest\x1a .shoal.v1.EncryptClusterResponse\x12J\n" +
 	"\vSetAutolock\x12\x1c.shoal.v1.SetAutolockRequest\x1a\x1d.shoal.v1.SetAutolockResponse\x12D\n" +
 	"\tUnlockKey\x12\x1a.shoal.v1.UnlockKeyRequest\x1a\x1b.shoal.v1.UnlockKeyResponse\x12M\n" +
 	"\fSaveSnapshot\x12\x1d.shoal.v1.SaveSnapshotRequest\x1a\x1e.shoal.v1.SaveSnapshotResponse\x12G\n" +
@@ -27868,7 +28154,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 410)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 415)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -27978,324 +28264,329 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*ListNetworksResponse)(nil),              // 105: shoal.v1.ListNetworksResponse
 	(*RemoveNetworkRequest)(nil),              // 106: shoal.v1.RemoveNetworkRequest
 	(*RemoveNetworkResponse)(nil),             // 107: shoal.v1.RemoveNetworkResponse
-	(*Address)(nil),                           // 108: shoal.v1.Address
-	(*AddressStatus)(nil),                     // 109: shoal.v1.AddressStatus
-	(*AddressState)(nil),                      // 110: shoal.v1.AddressState
-	(*CreateAddressRequest)(nil),              // 111: shoal.v1.CreateAddressRequest
-	(*CreateAddressResponse)(nil),             // 112: shoal.v1.CreateAddressResponse
-	(*UpdateAddressRequest)(nil),              // 113: shoal.v1.UpdateAddressRequest
-	(*UpdateAddressResponse)(nil),             // 114: shoal.v1.UpdateAddressResponse
-	(*MoveAddressRequest)(nil),                // 115: shoal.v1.MoveAddressRequest
-	(*MoveAddressResponse)(nil),               // 116: shoal.v1.MoveAddressResponse
-	(*ListAddressesRequest)(nil),              // 117: shoal.v1.ListAddressesRequest
-	(*ListAddressesResponse)(nil),             // 118: shoal.v1.ListAddressesResponse
-	(*RemoveAddressRequest)(nil),              // 119: shoal.v1.RemoveAddressRequest
-	(*RemoveAddressResponse)(nil),             // 120: shoal.v1.RemoveAddressResponse
-	(*ConnectNetworkRequest)(nil),             // 121: shoal.v1.ConnectNetworkRequest
-	(*ConnectNetworkResponse)(nil),            // 122: shoal.v1.ConnectNetworkResponse
-	(*DisconnectNetworkRequest)(nil),          // 123: shoal.v1.DisconnectNetworkRequest
-	(*DisconnectNetworkResponse)(nil),         // 124: shoal.v1.DisconnectNetworkResponse
-	(*WatchRequest)(nil),                      // 125: shoal.v1.WatchRequest
-	(*WatchResponse)(nil),                     // 126: shoal.v1.WatchResponse
-	(*EventsRequest)(nil),                     // 127: shoal.v1.EventsRequest
-	(*Event)(nil),                             // 128: shoal.v1.Event
-	(*CreateServiceRequest)(nil),              // 129: shoal.v1.CreateServiceRequest
-	(*CreateServiceResponse)(nil),             // 130: shoal.v1.CreateServiceResponse
-	(*UpdateServiceRequest)(nil),              // 131: shoal.v1.UpdateServiceRequest
-	(*UpdateServiceResponse)(nil),             // 132: shoal.v1.UpdateServiceResponse
-	(*ListServicesRequest)(nil),               // 133: shoal.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),              // 134: shoal.v1.ListServicesResponse
-	(*RemoveServiceRequest)(nil),              // 135: shoal.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),             // 136: shoal.v1.RemoveServiceResponse
-	(*CreateTaskRequest)(nil),                 // 137: shoal.v1.CreateTaskRequest
-	(*CreateTaskResponse)(nil),                // 138: shoal.v1.CreateTaskResponse
-	(*ListTasksRequest)(nil),                  // 139: shoal.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),                 // 140: shoal.v1.ListTasksResponse
-	(*StopTaskRequest)(nil),                   // 141: shoal.v1.StopTaskRequest
-	(*StopTaskResponse)(nil),                  // 142: shoal.v1.StopTaskResponse
-	(*StartTaskRequest)(nil),                  // 143: shoal.v1.StartTaskRequest
-	(*StartTaskResponse)(nil),                 // 144: shoal.v1.StartTaskResponse
-	(*RenameTaskRequest)(nil),                 // 145: shoal.v1.RenameTaskRequest
-	(*RenameTaskResponse)(nil),                // 146: shoal.v1.RenameTaskResponse
-	(*UpdateTaskRequest)(nil),                 // 147: shoal.v1.UpdateTaskRequest
-	(*ListAttachableRequest)(nil),             // 148: shoal.v1.ListAttachableRequest
-	(*ListAttachableResponse)(nil),            // 149: shoal.v1.ListAttachableResponse
-	(*ListAttachedRequest)(nil),               // 150: shoal.v1.ListAttachedRequest
-	(*ListAttachedResponse)(nil),              // 151: shoal.v1.ListAttachedResponse
-	(*ChangeAttachedRequest)(nil),             // 152: shoal.v1.ChangeAttachedRequest
-	(*ChangeAttachedResponse)(nil),            // 153: shoal.v1.ChangeAttachedResponse
-	(*OfferAddressRequest)(nil),               // 154: shoal.v1.OfferAddressRequest
-	(*OfferAddressResponse)(nil),              // 155: shoal.v1.OfferAddressResponse
-	(*Attached)(nil),                          // 156: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),                // 157: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),                  // 158: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),                 // 159: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),                 // 160: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),                // 161: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),                 // 162: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),                // 163: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),                   // 164: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),                  // 165: shoal.v1.JoinNodeResponse
-	(*AdoptRequest)(nil),                      // 166: shoal.v1.AdoptRequest
-	(*AdoptResponse)(nil),                     // 167: shoal.v1.AdoptResponse
-	(*Certificate)(nil),                       // 168: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),           // 169: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),          // 170: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                              // 171: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),                  // 172: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),                 // 173: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),                  // 174: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),                 // 175: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),                // 176: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),               // 177: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),                     // 178: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),                    // 179: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),                  // 180: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),                 // 181: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),                   // 182: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),                  // 183: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),               // 184: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),              // 185: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),                 // 186: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),                // 187: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),                 // 188: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),                // 189: shoal.v1.UpdateBlobResponse
-	(*ReplaceBlobRequest)(nil),                // 190: shoal.v1.ReplaceBlobRequest
-	(*ReplaceBlobResponse)(nil),               // 191: shoal.v1.ReplaceBlobResponse
-	(*ListBlobsRequest)(nil),                  // 192: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),                 // 193: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),                 // 194: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),                // 195: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),                  // 196: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),                 // 197: shoal.v1.TaskBlobsResponse
-	(*RenewLeasesRequest)(nil),                // 198: shoal.v1.RenewLeasesRequest
-	(*RenewLeasesResponse)(nil),               // 199: shoal.v1.RenewLeasesResponse
-	(*Change)(nil),                            // 200: shoal.v1.Change
-	(*CheckChangesRequest)(nil),               // 201: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),              // 202: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),                // 203: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),               // 204: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                             // 205: shoal.v1.Trust
-	(*GossipKey)(nil),                         // 206: shoal.v1.GossipKey
-	(*ReportRequest)(nil),                     // 207: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                         // 208: shoal.v1.HeldImage
-	(*ReportResponse)(nil),                    // 209: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),             // 210: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),            // 211: shoal.v1.CheckEndpointsResponse
-	(*ImageNeed)(nil),                         // 212: shoal.v1.ImageNeed
-	(*CheckImagesRequest)(nil),                // 213: shoal.v1.CheckImagesRequest
-	(*CheckImagesResponse)(nil),               // 214: shoal.v1.CheckImagesResponse
-	(*ListImageNeedsRequest)(nil),             // 215: shoal.v1.ListImageNeedsRequest
-	(*ListImageNeedsResponse)(nil),            // 216: shoal.v1.ListImageNeedsResponse
-	(*FindImageRequest)(nil),                  // 217: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),                 // 218: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                        // 219: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                        // 220: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),                     // 221: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),                // 222: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),               // 223: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),                 // 224: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),                // 225: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),                // 226: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),               // 227: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),                   // 228: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),                  // 229: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),                 // 230: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),                // 231: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                      // 232: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),                     // 233: shoal.v1.FlowsResponse
-	(*Flow)(nil),                              // 234: shoal.v1.Flow
-	(*TraceRequest)(nil),                      // 235: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                      // 236: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),                     // 237: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                       // 238: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),                     // 239: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                      // 240: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),                     // 241: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),                 // 242: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),                // 243: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                         // 244: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),                // 245: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),               // 246: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),              // 247: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),             // 248: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),                 // 249: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),                // 250: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                      // 251: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),                     // 252: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),                     // 253: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),                    // 254: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                       // 255: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),                     // 256: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),                    // 257: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                      // 258: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                       // 259: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                      // 260: shoal.v1.LogsResponse
-	(*CopySource)(nil),                        // 261: shoal.v1.CopySource
-	(*CopyRequest)(nil),                       // 262: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                      // 263: shoal.v1.CopyResponse
-	(*ForwardRequest)(nil),                    // 264: shoal.v1.ForwardRequest
-	(*ForwardResponse)(nil),                   // 265: shoal.v1.ForwardResponse
-	(*KillRequest)(nil),                       // 266: shoal.v1.KillRequest
-	(*KillResponse)(nil),                      // 267: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                      // 268: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),                     // 269: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                      // 270: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),                     // 271: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),                    // 272: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),                   // 273: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),                     // 274: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),                    // 275: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),                     // 276: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),                    // 277: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                        // 278: shoal.v1.TopRequest
-	(*TopResponse)(nil),                       // 279: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                       // 280: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                      // 281: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),               // 282: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),              // 283: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                             // 284: shoal.v1.Image
-	(*ImageListRequest)(nil),                  // 285: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),                 // 286: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),                  // 287: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),                 // 288: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),                     // 289: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),                  // 290: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),                 // 291: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),               // 292: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),              // 293: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),                // 294: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),                 // 295: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),               // 296: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),               // 297: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),              // 298: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),                  // 299: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),                 // 300: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),                   // 301: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),                  // 302: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),                  // 303: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),                 // 304: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),                 // 305: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),                  // 306: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),                 // 307: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                            // 308: shoal.v1.Volume
-	(*VolumeListRequest)(nil),                 // 309: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 310: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 311: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 312: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 313: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 314: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 315: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 316: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 317: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 318: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 319: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 320: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),            // 321: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 322: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 323: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 324: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 325: shoal.v1.InfoResponse
-	(*Machine)(nil),                           // 326: shoal.v1.Machine
-	(*InitRequest)(nil),                       // 327: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 328: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 329: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 330: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 331: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 332: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 333: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 334: shoal.v1.DoctorResponse
-	nil,                                       // 335: shoal.v1.Network.LabelsEntry
-	nil,                                       // 336: shoal.v1.Network.OptionsEntry
-	nil,                                       // 337: shoal.v1.Network.ReservedEntry
-	nil,                                       // 338: shoal.v1.Network.IpamOptionsEntry
-	nil,                                       // 339: shoal.v1.Network.ConfigsEntry
-	nil,                                       // 340: shoal.v1.Network.ParentsEntry
-	nil,                                       // 341: shoal.v1.NetworkConfig.ReservedEntry
-	nil,                                       // 342: shoal.v1.NetworkConfig.OptionsEntry
-	(*LANReport_Device)(nil),                  // 343: shoal.v1.LANReport.Device
-	(*LANReport_Taken)(nil),                   // 344: shoal.v1.LANReport.Taken
-	nil,                                       // 345: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 346: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 347: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 348: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 349: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 350: shoal.v1.ServiceSpec.LabelsEntry
-	(*Outside_Server)(nil),                    // 351: shoal.v1.Outside.Server
-	(*Outside_StandIn)(nil),                   // 352: shoal.v1.Outside.StandIn
-	(*Outside_FailedLookup)(nil),              // 353: shoal.v1.Outside.FailedLookup
-	(*ProxyCertificatesResponse_Host)(nil),    // 354: shoal.v1.ProxyCertificatesResponse.Host
-	nil,                                       // 355: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	(*ProxyChallengesResponse_Challenge)(nil), // 356: shoal.v1.ProxyChallengesResponse.Challenge
-	(*NameScope_Private)(nil),                 // 357: shoal.v1.NameScope.Private
-	nil,                                       // 358: shoal.v1.Cause.ArgsEntry
-	nil,                                       // 359: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                       // 360: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                       // 361: shoal.v1.User.QuotaEntry
-	nil,                                       // 362: shoal.v1.User.UsedEntry
-	nil,                                       // 363: shoal.v1.UpdateUserRequest.SetQuotaEntry
-	nil,                                       // 364: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                       // 365: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                       // 366: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                       // 367: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	nil,                                       // 368: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),            // 369: shoal.v1.AddressStatus.Obstacle
-	nil,                                       // 370: shoal.v1.Event.AttributesEntry
-	nil,                                       // 371: shoal.v1.Attached.LabelsEntry
-	nil,                                       // 372: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),               // 373: shoal.v1.ShowCAResponse.Root
-	nil,                                       // 374: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil),       // 375: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),         // 376: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 377: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 378: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 379: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 380: shoal.v1.ReportRequest.CanaryCountsEntry
-	(*ReportRequest_Fault)(nil),               // 381: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil),       // 382: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 383: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 384: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 385: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 386: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 387: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 388: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 389: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 390: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),                // 391: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 392: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),                // 393: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 394: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 395: shoal.v1.StatsResponse.Machine
-	nil,                                       // 396: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 397: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 398: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 399: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 400: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 401: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 402: shoal.v1.ChangesResponse.Change
-	nil,                                       // 403: shoal.v1.Image.LabelsEntry
-	nil,                                       // 404: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 405: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 406: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 407: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 408: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),              // 409: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 410: shoal.v1.DoctorResponse.Object
+	(*EncryptNetworkRequest)(nil),             // 108: shoal.v1.EncryptNetworkRequest
+	(*EncryptNetworkResponse)(nil),            // 109: shoal.v1.EncryptNetworkResponse
+	(*EncryptClusterRequest)(nil),             // 110: shoal.v1.EncryptClusterRequest
+	(*EncryptClusterResponse)(nil),            // 111: shoal.v1.EncryptClusterResponse
+	(*Address)(nil),                           // 112: shoal.v1.Address
+	(*AddressStatus)(nil),                     // 113: shoal.v1.AddressStatus
+	(*AddressState)(nil),                      // 114: shoal.v1.AddressState
+	(*CreateAddressRequest)(nil),              // 115: shoal.v1.CreateAddressRequest
+	(*CreateAddressResponse)(nil),             // 116: shoal.v1.CreateAddressResponse
+	(*UpdateAddressRequest)(nil),              // 117: shoal.v1.UpdateAddressRequest
+	(*UpdateAddressResponse)(nil),             // 118: shoal.v1.UpdateAddressResponse
+	(*MoveAddressRequest)(nil),                // 119: shoal.v1.MoveAddressRequest
+	(*MoveAddressResponse)(nil),               // 120: shoal.v1.MoveAddressResponse
+	(*ListAddressesRequest)(nil),              // 121: shoal.v1.ListAddressesRequest
+	(*ListAddressesResponse)(nil),             // 122: shoal.v1.ListAddressesResponse
+	(*RemoveAddressRequest)(nil),              // 123: shoal.v1.RemoveAddressRequest
+	(*RemoveAddressResponse)(nil),             // 124: shoal.v1.RemoveAddressResponse
+	(*ConnectNetworkRequest)(nil),             // 125: shoal.v1.ConnectNetworkRequest
+	(*ConnectNetworkResponse)(nil),            // 126: shoal.v1.ConnectNetworkResponse
+	(*DisconnectNetworkRequest)(nil),          // 127: shoal.v1.DisconnectNetworkRequest
+	(*DisconnectNetworkResponse)(nil),         // 128: shoal.v1.DisconnectNetworkResponse
+	(*WatchRequest)(nil),                      // 129: shoal.v1.WatchRequest
+	(*WatchResponse)(nil),                     // 130: shoal.v1.WatchResponse
+	(*EventsRequest)(nil),                     // 131: shoal.v1.EventsRequest
+	(*Event)(nil),                             // 132: shoal.v1.Event
+	(*CreateServiceRequest)(nil),              // 133: shoal.v1.CreateServiceRequest
+	(*CreateServiceResponse)(nil),             // 134: shoal.v1.CreateServiceResponse
+	(*UpdateServiceRequest)(nil),              // 135: shoal.v1.UpdateServiceRequest
+	(*UpdateServiceResponse)(nil),             // 136: shoal.v1.UpdateServiceResponse
+	(*ListServicesRequest)(nil),               // 137: shoal.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),              // 138: shoal.v1.ListServicesResponse
+	(*RemoveServiceRequest)(nil),              // 139: shoal.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),             // 140: shoal.v1.RemoveServiceResponse
+	(*CreateTaskRequest)(nil),                 // 141: shoal.v1.CreateTaskRequest
+	(*CreateTaskResponse)(nil),                // 142: shoal.v1.CreateTaskResponse
+	(*ListTasksRequest)(nil),                  // 143: shoal.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),                 // 144: shoal.v1.ListTasksResponse
+	(*StopTaskRequest)(nil),                   // 145: shoal.v1.StopTaskRequest
+	(*StopTaskResponse)(nil),                  // 146: shoal.v1.StopTaskResponse
+	(*StartTaskRequest)(nil),                  // 147: shoal.v1.StartTaskRequest
+	(*StartTaskResponse)(nil),                 // 148: shoal.v1.StartTaskResponse
+	(*RenameTaskRequest)(nil),                 // 149: shoal.v1.RenameTaskRequest
+	(*RenameTaskResponse)(nil),                // 150: shoal.v1.RenameTaskResponse
+	(*UpdateTaskRequest)(nil),                 // 151: shoal.v1.UpdateTaskRequest
+	(*ListAttachableRequest)(nil),             // 152: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),            // 153: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),               // 154: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),              // 155: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),             // 156: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),            // 157: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),               // 158: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),              // 159: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                          // 160: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),                // 161: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),                  // 162: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),                 // 163: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),                 // 164: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),                // 165: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),                 // 166: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),                // 167: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),                   // 168: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),                  // 169: shoal.v1.JoinNodeResponse
+	(*AdoptRequest)(nil),                      // 170: shoal.v1.AdoptRequest
+	(*AdoptResponse)(nil),                     // 171: shoal.v1.AdoptResponse
+	(*Certificate)(nil),                       // 172: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),           // 173: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),          // 174: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                              // 175: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),                  // 176: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),                 // 177: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),                  // 178: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),                 // 179: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),                // 180: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),               // 181: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),                     // 182: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),                    // 183: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),                  // 184: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),                 // 185: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),                   // 186: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),                  // 187: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),               // 188: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),              // 189: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),                 // 190: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),                // 191: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),                 // 192: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),                // 193: shoal.v1.UpdateBlobResponse
+	(*ReplaceBlobRequest)(nil),                // 194: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),               // 195: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),                  // 196: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),                 // 197: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),                 // 198: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),                // 199: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),                  // 200: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),                 // 201: shoal.v1.TaskBlobsResponse
+	(*RenewLeasesRequest)(nil),                // 202: shoal.v1.RenewLeasesRequest
+	(*RenewLeasesResponse)(nil),               // 203: shoal.v1.RenewLeasesResponse
+	(*Change)(nil),                            // 204: shoal.v1.Change
+	(*CheckChangesRequest)(nil),               // 205: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),              // 206: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),                // 207: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),               // 208: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                             // 209: shoal.v1.Trust
+	(*GossipKey)(nil),                         // 210: shoal.v1.GossipKey
+	(*ReportRequest)(nil),                     // 211: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                         // 212: shoal.v1.HeldImage
+	(*ReportResponse)(nil),                    // 213: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),             // 214: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),            // 215: shoal.v1.CheckEndpointsResponse
+	(*ImageNeed)(nil),                         // 216: shoal.v1.ImageNeed
+	(*CheckImagesRequest)(nil),                // 217: shoal.v1.CheckImagesRequest
+	(*CheckImagesResponse)(nil),               // 218: shoal.v1.CheckImagesResponse
+	(*ListImageNeedsRequest)(nil),             // 219: shoal.v1.ListImageNeedsRequest
+	(*ListImageNeedsResponse)(nil),            // 220: shoal.v1.ListImageNeedsResponse
+	(*FindImageRequest)(nil),                  // 221: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 222: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 223: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 224: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),                     // 225: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 226: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 227: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 228: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 229: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 230: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 231: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 232: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 233: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 234: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 235: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 236: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 237: shoal.v1.FlowsResponse
+	(*Flow)(nil),                              // 238: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 239: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 240: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 241: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 242: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 243: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 244: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 245: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 246: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 247: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 248: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 249: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 250: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 251: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 252: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 253: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 254: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 255: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 256: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 257: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 258: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 259: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 260: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 261: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 262: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 263: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 264: shoal.v1.LogsResponse
+	(*CopySource)(nil),                        // 265: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 266: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 267: shoal.v1.CopyResponse
+	(*ForwardRequest)(nil),                    // 268: shoal.v1.ForwardRequest
+	(*ForwardResponse)(nil),                   // 269: shoal.v1.ForwardResponse
+	(*KillRequest)(nil),                       // 270: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 271: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 272: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 273: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 274: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 275: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 276: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 277: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 278: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 279: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 280: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 281: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 282: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 283: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 284: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 285: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 286: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 287: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 288: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 289: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 290: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 291: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 292: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 293: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 294: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 295: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 296: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 297: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 298: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 299: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 300: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 301: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 302: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 303: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),                 // 304: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 305: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 306: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 307: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 308: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 309: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 310: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 311: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 312: shoal.v1.Volume
+	(*VolumeListRequest)(nil),                 // 313: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 314: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 315: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 316: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 317: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 318: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 319: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 320: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 321: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 322: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 323: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 324: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),            // 325: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 326: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 327: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 328: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 329: shoal.v1.InfoResponse
+	(*Machine)(nil),                           // 330: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 331: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 332: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 333: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 334: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 335: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 336: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 337: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 338: shoal.v1.DoctorResponse
+	nil,                                       // 339: shoal.v1.Network.LabelsEntry
+	nil,                                       // 340: shoal.v1.Network.OptionsEntry
+	nil,                                       // 341: shoal.v1.Network.ReservedEntry
+	nil,                                       // 342: shoal.v1.Network.IpamOptionsEntry
+	nil,                                       // 343: shoal.v1.Network.ConfigsEntry
+	nil,                                       // 344: shoal.v1.Network.ParentsEntry
+	nil,                                       // 345: shoal.v1.NetworkConfig.ReservedEntry
+	nil,                                       // 346: shoal.v1.NetworkConfig.OptionsEntry
+	(*LANReport_Device)(nil),                  // 347: shoal.v1.LANReport.Device
+	(*LANReport_Taken)(nil),                   // 348: shoal.v1.LANReport.Taken
+	nil,                                       // 349: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 350: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 351: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 352: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 353: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 354: shoal.v1.ServiceSpec.LabelsEntry
+	(*Outside_Server)(nil),                    // 355: shoal.v1.Outside.Server
+	(*Outside_StandIn)(nil),                   // 356: shoal.v1.Outside.StandIn
+	(*Outside_FailedLookup)(nil),              // 357: shoal.v1.Outside.FailedLookup
+	(*ProxyCertificatesResponse_Host)(nil),    // 358: shoal.v1.ProxyCertificatesResponse.Host
+	nil,                                       // 359: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	(*ProxyChallengesResponse_Challenge)(nil), // 360: shoal.v1.ProxyChallengesResponse.Challenge
+	(*NameScope_Private)(nil),                 // 361: shoal.v1.NameScope.Private
+	nil,                                       // 362: shoal.v1.Cause.ArgsEntry
+	nil,                                       // 363: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                       // 364: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                       // 365: shoal.v1.User.QuotaEntry
+	nil,                                       // 366: shoal.v1.User.UsedEntry
+	nil,                                       // 367: shoal.v1.UpdateUserRequest.SetQuotaEntry
+	nil,                                       // 368: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                       // 369: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                       // 370: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                       // 371: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	nil,                                       // 372: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),            // 373: shoal.v1.AddressStatus.Obstacle
+	nil,                                       // 374: shoal.v1.Event.AttributesEntry
+	nil,                                       // 375: shoal.v1.Attached.LabelsEntry
+	nil,                                       // 376: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	(*ShowCAResponse_Root)(nil),               // 377: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 378: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil),       // 379: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),         // 380: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 381: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 382: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 383: shoal.v1.ReportRequest.EncryptingWaitsEntry
+	nil,                                       // 384: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 385: shoal.v1.ReportRequest.CanaryCountsEntry
+	(*ReportRequest_Fault)(nil),               // 386: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil),       // 387: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 388: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 389: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 390: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 391: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 392: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 393: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 394: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 395: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),                // 396: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 397: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),                // 398: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 399: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 400: shoal.v1.StatsResponse.Machine
+	nil,                                       // 401: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 402: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 403: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 404: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 405: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 406: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 407: shoal.v1.ChangesResponse.Change
+	nil,                                       // 408: shoal.v1.Image.LabelsEntry
+	nil,                                       // 409: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 410: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 411: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 412: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 413: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),              // 414: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 415: shoal.v1.DoctorResponse.Object
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	335, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	336, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	337, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
-	338, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
-	339, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
-	340, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
-	341, // 6: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
-	342, // 7: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
+	339, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	340, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	341, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	342, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
+	343, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
+	344, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
+	345, // 6: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
+	346, // 7: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
 	102, // 8: shoal.v1.ConfigureNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
-	343, // 9: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
-	344, // 10: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
+	347, // 9: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
+	348, // 10: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
 	9,   // 11: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	345, // 12: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	349, // 12: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	19,  // 13: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	17,  // 14: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	16,  // 15: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -28303,12 +28594,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	14,  // 17: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	13,  // 18: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	11,  // 19: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	346, // 20: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	350, // 20: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	18,  // 21: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	347, // 22: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	348, // 23: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	349, // 24: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	350, // 25: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	351, // 22: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	352, // 23: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	353, // 24: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	354, // 25: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	10,  // 26: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	12,  // 27: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	20,  // 28: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -28316,8 +28607,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	44,  // 30: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
 	44,  // 31: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
 	43,  // 32: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
-	351, // 33: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
-	353, // 34: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
+	355, // 33: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
+	357, // 34: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
 	24,  // 35: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
 	28,  // 36: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
 	27,  // 37: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
@@ -28325,8 +28616,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	26,  // 39: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
 	25,  // 40: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
 	26,  // 41: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	354, // 42: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	356, // 43: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	358, // 42: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	360, // 43: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
 	21,  // 44: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
 	46,  // 45: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
 	46,  // 46: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
@@ -28341,8 +28632,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	51,  // 55: shoal.v1.Service.names:type_name -> shoal.v1.NameScope
 	23,  // 56: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
 	22,  // 57: shoal.v1.Service.outside:type_name -> shoal.v1.Outside
-	357, // 58: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
-	358, // 59: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	361, // 58: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
+	362, // 59: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
 	52,  // 60: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
 	52,  // 61: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
 	12,  // 62: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
@@ -28353,510 +28644,516 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	57,  // 67: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
 	53,  // 68: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
 	52,  // 69: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
-	359, // 70: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	360, // 71: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	363, // 70: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	364, // 71: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	6,   // 72: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	53,  // 73: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
 	59,  // 74: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
 	61,  // 75: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
 	62,  // 76: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
 	62,  // 77: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
-	141, // 78: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
-	143, // 79: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	145, // 78: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	147, // 79: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
 	73,  // 80: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	361, // 81: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
-	362, // 82: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
+	365, // 81: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
+	366, // 82: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
 	71,  // 83: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
 	72,  // 84: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
 	71,  // 85: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
 	84,  // 86: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
 	71,  // 87: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
 	72,  // 88: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	363, // 89: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
+	367, // 89: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
 	71,  // 90: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
 	84,  // 91: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
 	71,  // 92: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
 	71,  // 93: shoal.v1.Login.user:type_name -> shoal.v1.User
-	168, // 94: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
+	172, // 94: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
 	71,  // 95: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
 	71,  // 96: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
 	92,  // 97: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
 	92,  // 98: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
 	91,  // 99: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
 	99,  // 100: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
-	133, // 101: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
-	139, // 102: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
+	137, // 101: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
+	143, // 102: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
 	104, // 103: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
-	158, // 104: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	162, // 104: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
 	50,  // 105: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
 	58,  // 106: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
 	1,   // 107: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
 	60,  // 108: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	364, // 109: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	365, // 110: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	366, // 111: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	367, // 112: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	368, // 109: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	369, // 110: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	370, // 111: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	371, // 112: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
 	1,   // 113: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 114: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	368, // 115: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
-	109, // 116: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	369, // 117: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
-	108, // 118: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
-	108, // 119: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
-	108, // 120: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
-	108, // 121: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
-	108, // 122: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
-	108, // 123: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
-	58,  // 124: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	50,  // 125: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	58,  // 126: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	50,  // 127: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	222, // 128: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
-	117, // 129: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
-	158, // 130: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	50,  // 131: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	58,  // 132: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	223, // 133: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
-	118, // 134: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
-	159, // 135: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	370, // 136: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	52,  // 137: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
-	21,  // 138: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	50,  // 139: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	21,  // 140: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	47,  // 141: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
-	50,  // 142: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	50,  // 143: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	12,  // 144: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	10,  // 145: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	20,  // 146: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	58,  // 147: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	58,  // 148: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	57,  // 149: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	57,  // 150: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	58,  // 151: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	58,  // 152: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	16,  // 153: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	156, // 154: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 155: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	11,  // 156: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	58,  // 157: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	137, // 158: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	121, // 159: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	123, // 160: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	145, // 161: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	147, // 162: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	58,  // 163: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	371, // 164: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	10,  // 165: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	58,  // 166: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	60,  // 167: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	372, // 168: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	60,  // 169: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	60,  // 170: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	61,  // 171: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	60,  // 172: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	60,  // 173: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	168, // 174: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	205, // 175: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	171, // 176: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	1,   // 177: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
-	58,  // 178: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
-	58,  // 179: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
-	168, // 180: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	171, // 181: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	60,  // 182: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	373, // 183: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	373, // 184: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	15,  // 185: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 186: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	374, // 187: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	15,  // 188: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 189: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 190: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 191: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	15,  // 192: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	102, // 193: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	15,  // 194: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	15,  // 195: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	21,  // 196: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	21,  // 197: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	47,  // 198: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	200, // 199: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	375, // 200: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	58,  // 201: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 202: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	50,  // 203: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	60,  // 204: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	61,  // 205: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	25,  // 206: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	205, // 207: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	376, // 208: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	108, // 209: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	206, // 210: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	9,   // 211: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	377, // 212: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	381, // 213: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	378, // 214: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	6,   // 215: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	208, // 216: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	379, // 217: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	380, // 218: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	5,   // 219: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
-	110, // 220: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	381, // 221: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	382, // 222: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	212, // 223: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	212, // 224: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	219, // 225: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	220, // 226: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	221, // 227: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	384, // 228: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	383, // 229: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	220, // 230: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	219, // 231: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	385, // 232: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	220, // 233: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	387, // 234: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	386, // 235: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	219, // 236: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	388, // 237: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	389, // 238: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	234, // 239: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	238, // 240: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	53,  // 241: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	391, // 242: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	238, // 243: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	52,  // 244: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	58,  // 245: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	244, // 246: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 247: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	58,  // 248: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	392, // 249: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	52,  // 250: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	128, // 251: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	393, // 252: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	394, // 253: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	395, // 254: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	398, // 255: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	399, // 256: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	400, // 257: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	401, // 258: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	261, // 259: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	52,  // 260: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	16,  // 261: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	402, // 262: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	56,  // 263: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	403, // 264: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	284, // 265: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	289, // 266: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	52,  // 267: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	289, // 268: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	284, // 269: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	404, // 270: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	405, // 271: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	308, // 272: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	219, // 273: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	406, // 274: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	407, // 275: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	308, // 276: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	408, // 277: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	60,  // 278: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	326, // 279: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	60,  // 280: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
-	60,  // 281: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	60,  // 282: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	60,  // 283: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	409, // 284: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	410, // 285: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	2,   // 286: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
-	352, // 287: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
-	355, // 288: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	56,  // 289: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	53,  // 290: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	46,  // 291: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	52,  // 292: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	390, // 293: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	396, // 294: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	397, // 295: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	261, // 296: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 297: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	52,  // 298: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	102, // 299: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	104, // 300: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	106, // 301: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	121, // 302: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	123, // 303: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	111, // 304: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	113, // 305: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	115, // 306: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	117, // 307: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	119, // 308: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	129, // 309: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	131, // 310: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	133, // 311: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	135, // 312: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	137, // 313: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	139, // 314: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	141, // 315: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	143, // 316: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	145, // 317: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	147, // 318: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	186, // 319: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	188, // 320: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	190, // 321: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	192, // 322: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	194, // 323: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	196, // 324: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	198, // 325: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	222, // 326: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	224, // 327: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	29,  // 328: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	31,  // 329: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	33,  // 330: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	35,  // 331: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	37,  // 332: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	39,  // 333: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	41,  // 334: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	201, // 335: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	158, // 336: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	160, // 337: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	162, // 338: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	127, // 339: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	125, // 340: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	63,  // 341: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	67,  // 342: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	174, // 343: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	176, // 344: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	178, // 345: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	182, // 346: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	7,   // 347: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	65,  // 348: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	180, // 349: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	282, // 350: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	74,  // 351: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	76,  // 352: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	78,  // 353: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	80,  // 354: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	82,  // 355: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	83,  // 356: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	85,  // 357: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	87,  // 358: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	93,  // 359: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	89,  // 360: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	95,  // 361: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	97,  // 362: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	100, // 363: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	169, // 364: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	172, // 365: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	164, // 366: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	166, // 367: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	184, // 368: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	203, // 369: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	207, // 370: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	210, // 371: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	217, // 372: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	213, // 373: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	215, // 374: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	226, // 375: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	148, // 376: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	150, // 377: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	152, // 378: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	3,   // 379: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
-	154, // 380: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	69,  // 381: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	285, // 382: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	287, // 383: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	290, // 384: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	292, // 385: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	294, // 386: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	295, // 387: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	297, // 388: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	299, // 389: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	301, // 390: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	303, // 391: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	305, // 392: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	306, // 393: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	247, // 394: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	249, // 395: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	309, // 396: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	311, // 397: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	313, // 398: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	315, // 399: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	317, // 400: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	319, // 401: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	255, // 402: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	256, // 403: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	262, // 404: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	264, // 405: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	259, // 406: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	280, // 407: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	266, // 408: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	268, // 409: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	270, // 410: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	272, // 411: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	274, // 412: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	276, // 413: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	278, // 414: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	240, // 415: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	242, // 416: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	127, // 417: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	245, // 418: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	251, // 419: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	253, // 420: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	235, // 421: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	236, // 422: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	232, // 423: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	228, // 424: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	230, // 425: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	333, // 426: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	324, // 427: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	327, // 428: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	329, // 429: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	331, // 430: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	333, // 431: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	322, // 432: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	321, // 433: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	103, // 434: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	105, // 435: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	107, // 436: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	122, // 437: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	124, // 438: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	112, // 439: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	114, // 440: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	116, // 441: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	118, // 442: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	120, // 443: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	130, // 444: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	132, // 445: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	134, // 446: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	136, // 447: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	138, // 448: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	140, // 449: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	142, // 450: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	144, // 451: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	146, // 452: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	157, // 453: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	187, // 454: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	189, // 455: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	191, // 456: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	193, // 457: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	195, // 458: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	197, // 459: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	199, // 460: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	223, // 461: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	225, // 462: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	30,  // 463: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	32,  // 464: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	34,  // 465: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	36,  // 466: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	38,  // 467: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	40,  // 468: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	42,  // 469: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	202, // 470: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	159, // 471: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	161, // 472: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	163, // 473: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	128, // 474: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	126, // 475: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	64,  // 476: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	68,  // 477: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	175, // 478: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	177, // 479: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	179, // 480: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	183, // 481: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	8,   // 482: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	66,  // 483: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	181, // 484: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	283, // 485: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	75,  // 486: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	77,  // 487: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	79,  // 488: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	81,  // 489: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	84,  // 490: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	84,  // 491: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	86,  // 492: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	88,  // 493: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	94,  // 494: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	90,  // 495: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	96,  // 496: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	98,  // 497: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	101, // 498: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	170, // 499: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	173, // 500: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	165, // 501: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	167, // 502: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	185, // 503: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	204, // 504: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	209, // 505: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	211, // 506: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	218, // 507: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	214, // 508: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	216, // 509: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	227, // 510: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	149, // 511: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	151, // 512: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	153, // 513: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	4,   // 514: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
-	155, // 515: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	70,  // 516: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	286, // 517: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	288, // 518: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	291, // 519: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	293, // 520: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	296, // 521: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	296, // 522: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	298, // 523: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	300, // 524: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	302, // 525: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	304, // 526: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	288, // 527: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	307, // 528: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	248, // 529: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	250, // 530: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	310, // 531: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	312, // 532: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	314, // 533: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	316, // 534: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	318, // 535: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	320, // 536: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	258, // 537: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	257, // 538: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	263, // 539: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	265, // 540: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	260, // 541: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	281, // 542: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	267, // 543: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	269, // 544: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	271, // 545: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	273, // 546: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	275, // 547: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	277, // 548: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	279, // 549: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	241, // 550: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	243, // 551: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	128, // 552: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	246, // 553: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	252, // 554: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	254, // 555: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	239, // 556: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	237, // 557: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	233, // 558: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	229, // 559: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	231, // 560: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	334, // 561: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	325, // 562: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	328, // 563: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	330, // 564: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	332, // 565: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	334, // 566: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	323, // 567: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	328, // 568: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	434, // [434:569] is the sub-list for method output_type
-	299, // [299:434] is the sub-list for method input_type
-	299, // [299:299] is the sub-list for extension type_name
-	299, // [299:299] is the sub-list for extension extendee
-	0,   // [0:299] is the sub-list for field type_name
+	1,   // 115: shoal.v1.EncryptNetworkResponse.network:type_name -> shoal.v1.Network
+	372, // 116: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	113, // 117: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
+	373, // 118: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	112, // 119: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
+	112, // 120: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
+	112, // 121: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
+	112, // 122: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
+	112, // 123: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
+	112, // 124: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
+	58,  // 125: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	50,  // 126: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	58,  // 127: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	50,  // 128: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	226, // 129: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	121, // 130: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
+	162, // 131: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	50,  // 132: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	58,  // 133: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	227, // 134: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	122, // 135: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
+	163, // 136: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
+	374, // 137: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	52,  // 138: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
+	21,  // 139: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	50,  // 140: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	21,  // 141: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	47,  // 142: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
+	50,  // 143: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	50,  // 144: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	12,  // 145: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	10,  // 146: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	20,  // 147: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	58,  // 148: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	58,  // 149: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	57,  // 150: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	57,  // 151: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	58,  // 152: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	58,  // 153: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	16,  // 154: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	160, // 155: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 156: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	11,  // 157: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	58,  // 158: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	141, // 159: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	125, // 160: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	127, // 161: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	149, // 162: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	151, // 163: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	58,  // 164: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	375, // 165: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	10,  // 166: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	58,  // 167: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	60,  // 168: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	376, // 169: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	60,  // 170: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	60,  // 171: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	61,  // 172: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	60,  // 173: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	60,  // 174: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	172, // 175: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	209, // 176: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	175, // 177: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	1,   // 178: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
+	58,  // 179: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
+	58,  // 180: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
+	172, // 181: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	175, // 182: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	60,  // 183: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	377, // 184: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	377, // 185: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	15,  // 186: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 187: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	378, // 188: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	15,  // 189: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 190: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 191: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 192: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	15,  // 193: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	102, // 194: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	15,  // 195: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	15,  // 196: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	21,  // 197: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	21,  // 198: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	47,  // 199: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
+	204, // 200: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	379, // 201: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	58,  // 202: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 203: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	50,  // 204: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	60,  // 205: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	61,  // 206: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	25,  // 207: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	209, // 208: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	380, // 209: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	112, // 210: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	210, // 211: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	9,   // 212: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	381, // 213: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	386, // 214: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	382, // 215: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	6,   // 216: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	383, // 217: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
+	212, // 218: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	384, // 219: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	385, // 220: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	5,   // 221: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
+	114, // 222: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	386, // 223: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	387, // 224: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	216, // 225: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	216, // 226: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	223, // 227: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	224, // 228: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	225, // 229: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	389, // 230: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	388, // 231: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	224, // 232: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	223, // 233: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	390, // 234: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	224, // 235: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	392, // 236: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	391, // 237: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	223, // 238: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	393, // 239: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	394, // 240: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	238, // 241: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	242, // 242: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	53,  // 243: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	396, // 244: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	242, // 245: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	52,  // 246: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	58,  // 247: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	248, // 248: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 249: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	58,  // 250: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	397, // 251: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	52,  // 252: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	132, // 253: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	398, // 254: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	399, // 255: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	400, // 256: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	403, // 257: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	404, // 258: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	405, // 259: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	406, // 260: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	265, // 261: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	52,  // 262: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	16,  // 263: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	407, // 264: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	56,  // 265: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	408, // 266: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	288, // 267: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	293, // 268: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	52,  // 269: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	293, // 270: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	288, // 271: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	409, // 272: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	410, // 273: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	312, // 274: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	223, // 275: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	411, // 276: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	412, // 277: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	312, // 278: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	413, // 279: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	60,  // 280: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	330, // 281: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	60,  // 282: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	60,  // 283: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	60,  // 284: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	60,  // 285: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	414, // 286: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	415, // 287: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	2,   // 288: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
+	356, // 289: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
+	359, // 290: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	56,  // 291: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	53,  // 292: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	46,  // 293: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	52,  // 294: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	395, // 295: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	401, // 296: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	402, // 297: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	265, // 298: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 299: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	52,  // 300: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	102, // 301: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	104, // 302: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	106, // 303: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	108, // 304: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
+	125, // 305: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	127, // 306: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	115, // 307: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	117, // 308: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	119, // 309: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	121, // 310: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	123, // 311: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	133, // 312: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	135, // 313: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	137, // 314: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	139, // 315: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	141, // 316: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	143, // 317: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	145, // 318: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	147, // 319: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	149, // 320: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	151, // 321: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	190, // 322: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	192, // 323: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	194, // 324: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	196, // 325: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	198, // 326: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	200, // 327: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	202, // 328: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	226, // 329: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	228, // 330: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	29,  // 331: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	31,  // 332: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	33,  // 333: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	35,  // 334: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	37,  // 335: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	39,  // 336: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	41,  // 337: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	205, // 338: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	162, // 339: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	164, // 340: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	166, // 341: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	131, // 342: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	129, // 343: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	63,  // 344: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	67,  // 345: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	178, // 346: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	180, // 347: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	182, // 348: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	186, // 349: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	7,   // 350: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	110, // 351: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
+	65,  // 352: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	184, // 353: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	286, // 354: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	74,  // 355: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	76,  // 356: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	78,  // 357: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	80,  // 358: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	82,  // 359: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	83,  // 360: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	85,  // 361: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	87,  // 362: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	93,  // 363: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	89,  // 364: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	95,  // 365: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	97,  // 366: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	100, // 367: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	173, // 368: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	176, // 369: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	168, // 370: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	170, // 371: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	188, // 372: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	207, // 373: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	211, // 374: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	214, // 375: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	221, // 376: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	217, // 377: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	219, // 378: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	230, // 379: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	152, // 380: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	154, // 381: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	156, // 382: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	3,   // 383: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
+	158, // 384: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	69,  // 385: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	289, // 386: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	291, // 387: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	294, // 388: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	296, // 389: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	298, // 390: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	299, // 391: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	301, // 392: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	303, // 393: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	305, // 394: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	307, // 395: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	309, // 396: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	310, // 397: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	251, // 398: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	253, // 399: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	313, // 400: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	315, // 401: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	317, // 402: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	319, // 403: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	321, // 404: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	323, // 405: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	259, // 406: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	260, // 407: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	266, // 408: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	268, // 409: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	263, // 410: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	284, // 411: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	270, // 412: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	272, // 413: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	274, // 414: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	276, // 415: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	278, // 416: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	280, // 417: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	282, // 418: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	244, // 419: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	246, // 420: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	131, // 421: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	249, // 422: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	255, // 423: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	257, // 424: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	239, // 425: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	240, // 426: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	236, // 427: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	232, // 428: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	234, // 429: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	337, // 430: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	328, // 431: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	331, // 432: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	333, // 433: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	335, // 434: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	337, // 435: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	326, // 436: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	325, // 437: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	103, // 438: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	105, // 439: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	107, // 440: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	109, // 441: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
+	126, // 442: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	128, // 443: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	116, // 444: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	118, // 445: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	120, // 446: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	122, // 447: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	124, // 448: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	134, // 449: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	136, // 450: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	138, // 451: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	140, // 452: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	142, // 453: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	144, // 454: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	146, // 455: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	148, // 456: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	150, // 457: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	161, // 458: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	191, // 459: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	193, // 460: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	195, // 461: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	197, // 462: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	199, // 463: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	201, // 464: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	203, // 465: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	227, // 466: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	229, // 467: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	30,  // 468: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	32,  // 469: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	34,  // 470: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	36,  // 471: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	38,  // 472: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	40,  // 473: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	42,  // 474: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	206, // 475: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	163, // 476: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	165, // 477: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	167, // 478: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	132, // 479: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	130, // 480: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	64,  // 481: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	68,  // 482: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	179, // 483: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	181, // 484: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	183, // 485: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	187, // 486: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	8,   // 487: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	111, // 488: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
+	66,  // 489: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	185, // 490: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	287, // 491: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	75,  // 492: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	77,  // 493: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	79,  // 494: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	81,  // 495: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	84,  // 496: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	84,  // 497: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	86,  // 498: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	88,  // 499: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	94,  // 500: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	90,  // 501: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	96,  // 502: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	98,  // 503: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	101, // 504: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	174, // 505: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	177, // 506: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	169, // 507: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	171, // 508: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	189, // 509: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	208, // 510: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	213, // 511: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	215, // 512: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	222, // 513: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	218, // 514: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	220, // 515: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	231, // 516: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	153, // 517: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	155, // 518: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	157, // 519: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	4,   // 520: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
+	159, // 521: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	70,  // 522: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	290, // 523: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	292, // 524: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	295, // 525: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	297, // 526: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	300, // 527: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	300, // 528: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	302, // 529: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	304, // 530: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	306, // 531: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	308, // 532: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	292, // 533: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	311, // 534: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	252, // 535: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	254, // 536: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	314, // 537: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	316, // 538: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	318, // 539: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	320, // 540: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	322, // 541: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	324, // 542: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	262, // 543: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	261, // 544: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	267, // 545: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	269, // 546: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	264, // 547: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	285, // 548: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	271, // 549: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	273, // 550: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	275, // 551: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	277, // 552: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	279, // 553: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	281, // 554: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	283, // 555: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	245, // 556: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	247, // 557: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	132, // 558: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	250, // 559: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	256, // 560: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	258, // 561: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	243, // 562: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	241, // 563: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	237, // 564: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	233, // 565: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	235, // 566: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	338, // 567: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	329, // 568: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	332, // 569: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	334, // 570: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	336, // 571: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	338, // 572: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	327, // 573: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	332, // 574: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	438, // [438:575] is the sub-list for method output_type
+	301, // [301:438] is the sub-list for method input_type
+	301, // [301:301] is the sub-list for extension type_name
+	301, // [301:301] is the sub-list for extension extendee
+	0,   // [0:301] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -28878,9 +29175,9 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ReadViewRequest_Networks)(nil),
 		(*ReadViewRequest_Nodes)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[130].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[146].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[151].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[134].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[150].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[155].OneofWrappers = []any{
 		(*ChangeAttachedRequest_Create)(nil),
 		(*ChangeAttachedRequest_Connect)(nil),
 		(*ChangeAttachedRequest_Disconnect)(nil),
@@ -28888,39 +29185,39 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Update)(nil),
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[159].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[203].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[254].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[163].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[207].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[258].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[257].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[261].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[261].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[265].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[262].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[266].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[392].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[397].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   410,
+			NumMessages:   415,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -29,6 +29,15 @@ func (s *Scope) check(request any) (err error) {
 			return err
 		}
 		return s.mustOwn("network", n.Name, n.Labels)
+	case *shoalv1.EncryptNetworkRequest:
+		n, err := s.st.Network(r.Ref)
+		if r.Ref = n.ID; err != nil {
+			return err
+		}
+		if r.Cancel { // it may be an admin's change
+			return s.unclassified()
+		}
+		return s.mustOwn("network", n.Name, n.Labels)
 	case *shoalv1.ConnectNetworkRequest:
 		v, err := s.changeable(&r.Target)
 		if err != nil {

@@ -48,3 +48,13 @@ func (s *scenario) backends(args []string) {
 		return err
 	}))
 }
+
+func (s *scenario) wireGuard(nodes []string) {
+	for _, name := range nodes {
+		for _, m := range s.machines {
+			if m.Name == s.named(name).Name {
+				m.WireGuard.Store(true)
+			}
+		}
+	}
+}

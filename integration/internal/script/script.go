@@ -28,6 +28,8 @@ type scenario struct {
 	node   *world.Node // where root types
 	typist string      // the user; empty: root
 	marked time.Time
+
+	machines []*sim.Machine
 }
 
 // verb is a command of a scenario. Only those with negated take the prefix "!".
@@ -56,6 +58,7 @@ var verbs = map[string]verb{
 	"poweroff":    {usage: "NODE", run: (*scenario).powerOff},
 	"stop-agent":  {usage: "NODE", run: (*scenario).stopAgent},
 	"boot":        {usage: "NODE [without-disk]", run: (*scenario).boot},
+	"wireguard":   {usage: "NODE...", run: (*scenario).wireGuard},
 	"look":        {usage: "WHAT [ARGUMENT...]", negated: program("look")},
 	"refuses":     {usage: "PATTERN COMMAND...", run: (*scenario).refuses},
 	"mark":        {run: (*scenario).mark},
@@ -119,7 +122,7 @@ func (s *scenario) cluster(args []string) {
 	args = append(args, []string{"1", "20"}[len(args)-1:]...)
 	public, timers := &sim.Switch{}, gossip.Tuning{}.SlowProbes(s.number(args[2]))
 	w, err := world.Simulate(s.ctx, s.number(args[0]), s.number(args[1]), func(m *sim.Machine) {
-		m.Switch, m.Gossip = public, timers
+		m.Switch, m.Gossip, s.machines = public, timers, append(s.machines, m)
 	})
 	s.Check(err)
 	s.world = w

@@ -120,6 +120,8 @@ func (w *world) command(ctx context.Context) {
 		w.netCreate(ctx)
 	case kind < 10 && len(m.usable()) > 1:
 		w.netRemove(ctx, pick(w, m.usable()))
+	case kind == 23, kind == 43, kind == 59, kind == 92:
+		w.netEncrypt(ctx)
 	case kind < 24 && len(m.svcs) < 6:
 		w.svcCreate(ctx, 1)
 	case kind < 28 && len(m.svcs) < 4:
@@ -151,7 +153,7 @@ func (w *world) whoami() string { return filepath.Join(w.o.Bin, "whoami") }
 
 func (w *world) netCreate(ctx context.Context) {
 	name := w.model.name("net")
-	if v := w.shoal(ctx, slices.Concat([]string{"net", "create", name}, w.subnets(), w.multicast())...); v != refused {
+	if v := w.shoal(ctx, slices.Concat([]string{"net", "create", name}, w.subnets(), w.multicast(), w.encrypted())...); v != refused {
 		w.model.nets[name] = &network{doubt: v == doubtful}
 	}
 }

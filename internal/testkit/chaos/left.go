@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/internal/sleep"
 )
 
@@ -88,8 +89,8 @@ func (w *world) removeAll(ctx context.Context) error {
 		if _, err := w.lab.Exec(ctx, n.Name, []string{"ip", "-br", "link"}, nil, &out, &out); err != nil {
 			return err
 		}
-		for line := range strings.Lines(out.String()) {
-			if dev, _, _ := strings.Cut(line, " "); strings.HasPrefix(dev, "sh") {
+		for line := range strings.Lines(out.String()) { // WireGuard's devices stay as long as the node is in the cluster
+			if dev, _, _ := strings.Cut(line, " "); strings.HasPrefix(dev, "sh") && !strings.HasPrefix(dev, reserved.DevWireGuard) {
 				errs = append(errs, fmt.Errorf("%s has a device %s", n.Name, dev))
 			}
 		}

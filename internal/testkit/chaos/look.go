@@ -16,8 +16,8 @@ type (
 		Leader                           bool
 	}
 	netInfo struct {
-		Name, Driver string
-		Options      map[string]string
+		Name, Driver, Encrypting string
+		Options                  map[string]string
 	}
 	onNet struct {
 		NetworkName string `json:"network_name"`

@@ -99,7 +99,7 @@ func (w *world) quiet(ctx context.Context) error {
 	if err := w.probe(ctx, l, sorted(w.model.nodes), 20).err(); err != nil {
 		return err
 	}
-	if err := errors.Join(w.probeGroups(l), w.probeLAN(ctx, l), w.probeBackends(ctx, l)); err != nil {
+	if err := errors.Join(checkEncrypted(l), w.probeGroups(l), w.probeLAN(ctx, l), w.probeBackends(ctx, l)); err != nil {
 		return err
 	}
 	if err := w.checkHolder(ctx); err != nil {

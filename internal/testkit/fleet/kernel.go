@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"net/netip"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip"
 	"github.com/shoalnet/shoal/vip/viptest"
 )
@@ -40,6 +42,14 @@ func (w *wires) Apply(_ context.Context, rop reconcile.Op) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.own()
+	if o, ok := op.Target.(overlay.WireGuard); ok {
+		key := &w.have.PublicKeys[o.Generation%spec.MaxEncryptionKeys]
+		if op.Verb == overlay.Delete {
+			*key = spec.PeerKey{}
+		} else if key.Generation != o.Generation {
+			*key = spec.PeerKey{Generation: o.Generation, Port: o.Port, Public: sha256.Sum256([]byte(spec.NewID()))}
+		}
+	}
 	ns, isNamespace := op.Target.(overlay.Namespace)
 	if op.Verb == overlay.Delete {
 		if w.have.Remove(op.Target.Key()); isNamespace {

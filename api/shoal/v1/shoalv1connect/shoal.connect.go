@@ -55,6 +55,8 @@ const (
 	ControlListNetworksProcedure = "/shoal.v1.Control/ListNetworks"
 	// ControlRemoveNetworkProcedure is the fully-qualified name of the Control's RemoveNetwork RPC.
 	ControlRemoveNetworkProcedure = "/shoal.v1.Control/RemoveNetwork"
+	// ControlEncryptNetworkProcedure is the fully-qualified name of the Control's EncryptNetwork RPC.
+	ControlEncryptNetworkProcedure = "/shoal.v1.Control/EncryptNetwork"
 	// ControlConnectNetworkProcedure is the fully-qualified name of the Control's ConnectNetwork RPC.
 	ControlConnectNetworkProcedure = "/shoal.v1.Control/ConnectNetwork"
 	// ControlDisconnectNetworkProcedure is the fully-qualified name of the Control's DisconnectNetwork
@@ -150,6 +152,8 @@ const (
 	// ControlRotateEncryptionProcedure is the fully-qualified name of the Control's RotateEncryption
 	// RPC.
 	ControlRotateEncryptionProcedure = "/shoal.v1.Control/RotateEncryption"
+	// ControlEncryptClusterProcedure is the fully-qualified name of the Control's EncryptCluster RPC.
+	ControlEncryptClusterProcedure = "/shoal.v1.Control/EncryptCluster"
 	// ControlSetAutolockProcedure is the fully-qualified name of the Control's SetAutolock RPC.
 	ControlSetAutolockProcedure = "/shoal.v1.Control/SetAutolock"
 	// ControlUnlockKeyProcedure is the fully-qualified name of the Control's UnlockKey RPC.
@@ -332,6 +336,8 @@ type ControlClient interface {
 	CreateNetwork(context.Context, *connect.Request[v1.CreateNetworkRequest]) (*connect.Response[v1.CreateNetworkResponse], error)
 	ListNetworks(context.Context, *connect.Request[v1.ListNetworksRequest]) (*connect.Response[v1.ListNetworksResponse], error)
 	RemoveNetwork(context.Context, *connect.Request[v1.RemoveNetworkRequest]) (*connect.Response[v1.RemoveNetworkResponse], error)
+	// EncryptNetwork begins to turn encryption on. ListNetworks tells how far the nodes are.
+	EncryptNetwork(context.Context, *connect.Request[v1.EncryptNetworkRequest]) (*connect.Response[v1.EncryptNetworkResponse], error)
 	ConnectNetwork(context.Context, *connect.Request[v1.ConnectNetworkRequest]) (*connect.Response[v1.ConnectNetworkResponse], error)
 	DisconnectNetwork(context.Context, *connect.Request[v1.DisconnectNetworkRequest]) (*connect.Response[v1.DisconnectNetworkResponse], error)
 	// Floating addresses. A change returns when it is stored; ListAddresses tells how far the nodes are.
@@ -398,6 +404,8 @@ type ControlClient interface {
 	RotateCA(context.Context, *connect.Request[v1.RotateCARequest]) (*connect.Response[v1.RotateCAResponse], error)
 	// RotateEncryption gives encrypted networks new keys. Every node makes its own.
 	RotateEncryption(context.Context, *connect.Request[v1.RotateEncryptionRequest]) (*connect.Response[v1.RotateEncryptionResponse], error)
+	// EncryptCluster begins to turn encryption on for all overlay networks. ShowCluster tells how far the nodes are.
+	EncryptCluster(context.Context, *connect.Request[v1.EncryptClusterRequest]) (*connect.Response[v1.EncryptClusterResponse], error)
 	// Returns when the change is stored; ShowCluster tells how far the managers are.
 	SetAutolock(context.Context, *connect.Request[v1.SetAutolockRequest]) (*connect.Response[v1.SetAutolockResponse], error)
 	UnlockKey(context.Context, *connect.Request[v1.UnlockKeyRequest]) (*connect.Response[v1.UnlockKeyResponse], error)
@@ -483,6 +491,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+ControlRemoveNetworkProcedure,
 			connect.WithSchema(controlMethods.ByName("RemoveNetwork")),
+			connect.WithClientOptions(opts...),
+		),
+		encryptNetwork: connect.NewClient[v1.EncryptNetworkRequest, v1.EncryptNetworkResponse](
+			httpClient,
+			baseURL+ControlEncryptNetworkProcedure,
+			connect.WithSchema(controlMethods.ByName("EncryptNetwork")),
 			connect.WithClientOptions(opts...),
 		),
 		connectNetwork: connect.NewClient[v1.ConnectNetworkRequest, v1.ConnectNetworkResponse](
@@ -761,6 +775,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("RotateEncryption")),
 			connect.WithClientOptions(opts...),
 		),
+		encryptCluster: connect.NewClient[v1.EncryptClusterRequest, v1.EncryptClusterResponse](
+			httpClient,
+			baseURL+ControlEncryptClusterProcedure,
+			connect.WithSchema(controlMethods.ByName("EncryptCluster")),
+			connect.WithClientOptions(opts...),
+		),
 		setAutolock: connect.NewClient[v1.SetAutolockRequest, v1.SetAutolockResponse](
 			httpClient,
 			baseURL+ControlSetAutolockProcedure,
@@ -973,6 +993,7 @@ type controlClient struct {
 	createNetwork     *connect.Client[v1.CreateNetworkRequest, v1.CreateNetworkResponse]
 	listNetworks      *connect.Client[v1.ListNetworksRequest, v1.ListNetworksResponse]
 	removeNetwork     *connect.Client[v1.RemoveNetworkRequest, v1.RemoveNetworkResponse]
+	encryptNetwork    *connect.Client[v1.EncryptNetworkRequest, v1.EncryptNetworkResponse]
 	connectNetwork    *connect.Client[v1.ConnectNetworkRequest, v1.ConnectNetworkResponse]
 	disconnectNetwork *connect.Client[v1.DisconnectNetworkRequest, v1.DisconnectNetworkResponse]
 	createAddress     *connect.Client[v1.CreateAddressRequest, v1.CreateAddressResponse]
@@ -1019,6 +1040,7 @@ type controlClient struct {
 	showCA            *connect.Client[v1.ShowCARequest, v1.ShowCAResponse]
 	rotateCA          *connect.Client[v1.RotateCARequest, v1.RotateCAResponse]
 	rotateEncryption  *connect.Client[v1.RotateEncryptionRequest, v1.RotateEncryptionResponse]
+	encryptCluster    *connect.Client[v1.EncryptClusterRequest, v1.EncryptClusterResponse]
 	setAutolock       *connect.Client[v1.SetAutolockRequest, v1.SetAutolockResponse]
 	unlockKey         *connect.Client[v1.UnlockKeyRequest, v1.UnlockKeyResponse]
 	saveSnapshot      *connect.Client[v1.SaveSnapshotRequest, v1.SaveSnapshotResponse]
@@ -1068,6 +1090,11 @@ func (c *controlClient) ListNetworks(ctx context.Context, req *connect.Request[v
 // RemoveNetwork calls shoal.v1.Control.RemoveNetwork.
 func (c *controlClient) RemoveNetwork(ctx context.Context, req *connect.Request[v1.RemoveNetworkRequest]) (*connect.Response[v1.RemoveNetworkResponse], error) {
 	return c.removeNetwork.CallUnary(ctx, req)
+}
+
+// EncryptNetwork calls shoal.v1.Control.EncryptNetwork.
+func (c *controlClient) EncryptNetwork(ctx context.Context, req *connect.Request[v1.EncryptNetworkRequest]) (*connect.Response[v1.EncryptNetworkResponse], error) {
+	return c.encryptNetwork.CallUnary(ctx, req)
 }
 
 // ConnectNetwork calls shoal.v1.Control.ConnectNetwork.
@@ -1300,6 +1327,11 @@ func (c *controlClient) RotateEncryption(ctx context.Context, req *connect.Reque
 	return c.rotateEncryption.CallUnary(ctx, req)
 }
 
+// EncryptCluster calls shoal.v1.Control.EncryptCluster.
+func (c *controlClient) EncryptCluster(ctx context.Context, req *connect.Request[v1.EncryptClusterRequest]) (*connect.Response[v1.EncryptClusterResponse], error) {
+	return c.encryptCluster.CallUnary(ctx, req)
+}
+
 // SetAutolock calls shoal.v1.Control.SetAutolock.
 func (c *controlClient) SetAutolock(ctx context.Context, req *connect.Request[v1.SetAutolockRequest]) (*connect.Response[v1.SetAutolockResponse], error) {
 	return c.setAutolock.CallUnary(ctx, req)
@@ -1475,6 +1507,8 @@ type ControlHandler interface {
 	CreateNetwork(context.Context, *connect.Request[v1.CreateNetworkRequest]) (*connect.Response[v1.CreateNetworkResponse], error)
 	ListNetworks(context.Context, *connect.Request[v1.ListNetworksRequest]) (*connect.Response[v1.ListNetworksResponse], error)
 	RemoveNetwork(context.Context, *connect.Request[v1.RemoveNetworkRequest]) (*connect.Response[v1.RemoveNetworkResponse], error)
+	// EncryptNetwork begins to turn encryption on. ListNetworks tells how far the nodes are.
+	EncryptNetwork(context.Context, *connect.Request[v1.EncryptNetworkRequest]) (*connect.Response[v1.EncryptNetworkResponse], error)
 	ConnectNetwork(context.Context, *connect.Request[v1.ConnectNetworkRequest]) (*connect.Response[v1.ConnectNetworkResponse], error)
 	DisconnectNetwork(context.Context, *connect.Request[v1.DisconnectNetworkRequest]) (*connect.Response[v1.DisconnectNetworkResponse], error)
 	// Floating addresses. A change returns when it is stored; ListAddresses tells how far the nodes are.
@@ -1541,6 +1575,8 @@ type ControlHandler interface {
 	RotateCA(context.Context, *connect.Request[v1.RotateCARequest]) (*connect.Response[v1.RotateCAResponse], error)
 	// RotateEncryption gives encrypted networks new keys. Every node makes its own.
 	RotateEncryption(context.Context, *connect.Request[v1.RotateEncryptionRequest]) (*connect.Response[v1.RotateEncryptionResponse], error)
+	// EncryptCluster begins to turn encryption on for all overlay networks. ShowCluster tells how far the nodes are.
+	EncryptCluster(context.Context, *connect.Request[v1.EncryptClusterRequest]) (*connect.Response[v1.EncryptClusterResponse], error)
 	// Returns when the change is stored; ShowCluster tells how far the managers are.
 	SetAutolock(context.Context, *connect.Request[v1.SetAutolockRequest]) (*connect.Response[v1.SetAutolockResponse], error)
 	UnlockKey(context.Context, *connect.Request[v1.UnlockKeyRequest]) (*connect.Response[v1.UnlockKeyResponse], error)
@@ -1622,6 +1658,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		ControlRemoveNetworkProcedure,
 		svc.RemoveNetwork,
 		connect.WithSchema(controlMethods.ByName("RemoveNetwork")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlEncryptNetworkHandler := connect.NewUnaryHandler(
+		ControlEncryptNetworkProcedure,
+		svc.EncryptNetwork,
+		connect.WithSchema(controlMethods.ByName("EncryptNetwork")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlConnectNetworkHandler := connect.NewUnaryHandler(
@@ -1900,6 +1942,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("RotateEncryption")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlEncryptClusterHandler := connect.NewUnaryHandler(
+		ControlEncryptClusterProcedure,
+		svc.EncryptCluster,
+		connect.WithSchema(controlMethods.ByName("EncryptCluster")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlSetAutolockHandler := connect.NewUnaryHandler(
 		ControlSetAutolockProcedure,
 		svc.SetAutolock,
@@ -2112,6 +2160,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlListNetworksHandler.ServeHTTP(w, r)
 		case ControlRemoveNetworkProcedure:
 			controlRemoveNetworkHandler.ServeHTTP(w, r)
+		case ControlEncryptNetworkProcedure:
+			controlEncryptNetworkHandler.ServeHTTP(w, r)
 		case ControlConnectNetworkProcedure:
 			controlConnectNetworkHandler.ServeHTTP(w, r)
 		case ControlDisconnectNetworkProcedure:
@@ -2204,6 +2254,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlRotateCAHandler.ServeHTTP(w, r)
 		case ControlRotateEncryptionProcedure:
 			controlRotateEncryptionHandler.ServeHTTP(w, r)
+		case ControlEncryptClusterProcedure:
+			controlEncryptClusterHandler.ServeHTTP(w, r)
 		case ControlSetAutolockProcedure:
 			controlSetAutolockHandler.ServeHTTP(w, r)
 		case ControlUnlockKeyProcedure:
@@ -2291,6 +2343,10 @@ func (UnimplementedControlHandler) ListNetworks(context.Context, *connect.Reques
 
 func (UnimplementedControlHandler) RemoveNetwork(context.Context, *connect.Request[v1.RemoveNetworkRequest]) (*connect.Response[v1.RemoveNetworkResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RemoveNetwork is not implemented"))
+}
+
+func (UnimplementedControlHandler) EncryptNetwork(context.Context, *connect.Request[v1.EncryptNetworkRequest]) (*connect.Response[v1.EncryptNetworkResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.EncryptNetwork is not implemented"))
 }
 
 func (UnimplementedControlHandler) ConnectNetwork(context.Context, *connect.Request[v1.ConnectNetworkRequest]) (*connect.Response[v1.ConnectNetworkResponse], error) {
@@ -2475,6 +2531,10 @@ func (UnimplementedControlHandler) RotateCA(context.Context, *connect.Request[v1
 
 func (UnimplementedControlHandler) RotateEncryption(context.Context, *connect.Request[v1.RotateEncryptionRequest]) (*connect.Response[v1.RotateEncryptionResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RotateEncryption is not implemented"))
+}
+
+func (UnimplementedControlHandler) EncryptCluster(context.Context, *connect.Request[v1.EncryptClusterRequest]) (*connect.Response[v1.EncryptClusterResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.EncryptCluster is not implemented"))
 }
 
 func (UnimplementedControlHandler) SetAutolock(context.Context, *connect.Request[v1.SetAutolockRequest]) (*connect.Response[v1.SetAutolockResponse], error) {

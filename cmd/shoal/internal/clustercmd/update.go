@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 )
 
@@ -24,20 +26,27 @@ func clusterCmd(c *cli.Env) *cobra.Command {
 }
 
 func updateCmd(c *cli.Env) *cobra.Command {
-	var autolock bool
+	var autolock, encrypt, detach bool
+	var wait time.Duration
 	var history int64
 	var interval uint64
 	cmd := &cobra.Command{
 		Use: "update", Short: "Change the cluster's settings", Args: cli.Exactly(0),
 		Long: `Update changes the settings that its flags name. For a change of autolock the managers
-rewrite their state one after the other. Tasks continue, and commands wait for a moment.`,
+rewrite their state one after the other. Tasks continue, and commands wait for a moment.
+
+--encrypt turns encryption on for all overlay networks, and their connections continue. The
+command returns when all nodes send encrypted, and refuse other packets. Until a node sends
+that way, --encrypt=false cancels the change.`,
 		Example: "  shoal cluster update --autolock\n  shoal cluster update --autolock=false\n" +
-			"  shoal cluster update --task-history-limit 2",
+			"  shoal cluster update --encrypt\n  shoal cluster update --task-history-limit 2",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, changed := cmd.Context(), cmd.Flags().Changed
 			switch {
-			case !changed("autolock") && !changed("task-history-limit") && !changed("snapshot-interval"):
+			case !changed("autolock") && !changed("encrypt") && !changed("task-history-limit") && !changed("snapshot-interval"):
 				return cli.UsageError(cmd, cli.ErrNoChange)
+			case wait <= 0:
+				return cli.UsageError(cmd, fmt.Errorf("--timeout %s: use a positive duration, or --detach", wait))
 			case changed("snapshot-interval") && interval == 0:
 				return cli.UsageError(cmd, errors.New("--snapshot-interval 0: use 1 or more"))
 			case changed("task-history-limit") || changed("snapshot-interval"):
@@ -57,13 +66,21 @@ rewrite their state one after the other. Tasks continue, and commands wait for a
 				}
 			}
 			if changed("autolock") {
-				return setAutolock(ctx, c, autolock)
+				if err := setAutolock(ctx, c, autolock); err != nil {
+					return err
+				}
+			}
+			if changed("encrypt") {
+				return setEncrypt(ctx, c, encrypt, detach, wait)
 			}
 			return nil
 		},
 	}
 	f := cmd.Flags()
 	f.BoolVar(&autolock, "autolock", false, "encrypt the managers' state on disk; after a restart they need 'shoal unlock'")
+	f.BoolVar(&encrypt, "encrypt", false, "encrypt the traffic of all overlay networks between nodes")
+	f.BoolVarP(&detach, "detach", "d", false, "with --encrypt: return immediately instead of waiting for the nodes")
+	f.DurationVar(&wait, "timeout", client.EncryptWait, "with --encrypt: how long to wait")
 	f.Int64Var(&history, "task-history-limit", 5, "ended tasks that are kept of each replica; negative: all")
 	f.Uint64Var(&interval, "snapshot-interval", 8192, "entries of the managers' log between two snapshots")
 	return cmd
@@ -89,4 +106,16 @@ func setAutolock(ctx context.Context, c *cli.Env, on bool) error {
 		fmt.Fprintf(c.Err, "warning: a manager is down (%s): %s\n", strings.Join(down, ", "), until)
 	}
 	return nil
+}
+
+func setEncrypt(ctx context.Context, c *cli.Env, on, detach bool, wait time.Duration) error {
+	_, err := c.Control().EncryptCluster(ctx, connect.NewRequest(&shoalv1.EncryptClusterRequest{Cancel: !on}))
+	if err != nil || !on || detach {
+		return err
+	}
+	defer c.Progress("Waiting until all nodes encrypt all networks")()
+	if err = c.API().AwaitClusterEncrypted(ctx, wait); errors.Is(err, client.ErrEncrypting) {
+		return cli.Pending("the cluster: %w", err)
+	}
+	return err
 }

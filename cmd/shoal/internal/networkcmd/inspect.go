@@ -35,6 +35,8 @@ type usedNetworkJSON struct {
 	view.NetworkJSON
 	Services []networkService `json:"services"`
 	Tasks    []networkTask    `json:"tasks"`
+	// EncryptingWaits is what the next step waits for, while the network turns encryption on.
+	EncryptingWaits []string `json:"encrypting_waits,omitempty"`
 }
 
 type networkService struct {
@@ -81,7 +83,7 @@ func netInspect(c *cli.Env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				j := usedNetworkJSON{NetworkJSON: v, Services: []networkService{}, Tasks: []networkTask{}}
+				j := usedNetworkJSON{NetworkJSON: v, Services: []networkService{}, Tasks: []networkTask{}, EncryptingWaits: n.EncryptingWaits}
 				for _, s := range svcs {
 					i := slices.IndexFunc(s.GetSpec().GetNetworks(), func(a *shoalv1.NetworkAttachment) bool { return a.Network == n.Id })
 					if i < 0 {

@@ -36,7 +36,12 @@ func netLs(c *cli.Env) *cobra.Command {
 				return fmt.Sprint(n.Mtu)
 			}},
 			{Head: "POLICY", Wide: true, Text: func(n network) string { return cmp.Or(n.Policy, spec.PolicyAllow) }},
-			{Head: "ENCRYPTED", Wide: true, Text: func(n network) string { return fmt.Sprint(n.Encrypted) }},
+			{Head: "ENCRYPTED", Wide: true, Text: func(n network) string {
+				if n.Encrypting != "" && !n.Encrypted {
+					return "pending"
+				}
+				return fmt.Sprint(n.Encrypted)
+			}},
 			{Head: "INTERNAL", Wide: true, Text: func(n network) string { return fmt.Sprint(n.Internal) }},
 			{Head: "LABELS", Wide: true, Text: func(n network) string { return output.Labels(n.Labels) }},
 		},

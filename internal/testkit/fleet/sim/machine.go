@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/shoalnet/shoal/agent"
@@ -24,6 +25,7 @@ import (
 	"github.com/shoalnet/shoal/internal/testkit/app"
 	"github.com/shoalnet/shoal/internal/testkit/fleet"
 	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // Machine is one computer. Its files and images outlast PowerOff. Its methods are for one goroutine.
@@ -36,6 +38,8 @@ type Machine struct {
 	// Switch joins the machines' public links. Without one, the machine holds no floating address.
 	Switch *Switch
 	Gossip gossip.Tuning
+	// WireGuard is set if the machine can encrypt. Once the cluster has keys, a running agent notices it after 15 s.
+	WireGuard atomic.Bool
 
 	node      *fleet.Node // nil: the machine is off
 	programs  *programs
@@ -102,6 +106,13 @@ func (m *Machine) equip(cfg *agent.Config) {
 	cfg.Ingress, cfg.Overlay = m.ports, egressLinks{cfg.Overlay, m.ports}
 	cfg.Backends, cfg.Outside = &translations{}, outside
 	cfg.Proxy, cfg.Gossip = m.proxy.machine(), m.Gossip
+	cfg.EncryptionPort, cfg.WireGuard = spec.DefaultEncryptionPort, func() error {
+		if !m.WireGuard.Load() {
+			return errors.New("the simulated kernel has no WireGuard")
+		}
+		return nil
+	}
+	cfg.WireGuardInstalled = cfg.WireGuard
 	if m.Switch != nil {
 		cfg.Addresses.Kernel = m.devices
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
 	"github.com/shoalnet/shoal/docker/engine"
 	"github.com/shoalnet/shoal/internal/quiet"
+	"github.com/shoalnet/shoal/overlay/vxlan"
 	"github.com/shoalnet/shoal/runtime/container"
 	"github.com/shoalnet/shoal/runtime/ulimit"
 	"github.com/shoalnet/shoal/runtime/volume"
@@ -28,7 +29,7 @@ import (
 // New returns the command 'agent'.
 func New(c *cli.Env) *cobra.Command {
 	cfg := agent.Config{Version: c.Version}
-	var runDir, dataPath, fastPath, logLevel, logFormat, dockerEngine string
+	var runDir, dataPath, fastPath, wireGuard, logLevel, logFormat, dockerEngine string
 	var hidden, engineLabels, ulimits []string
 	var stopTasks bool
 	var pageFlags uiFlags
@@ -113,6 +114,9 @@ Their sockets would give a task control of the cluster or the node.`,
 			if !slices.Contains(fastPaths, fastPath) {
 				return cli.UsageError(cmd, fmt.Errorf("--fast-path %q: use auto, network or off, or 6.1 or 6.12 for what that version of Linux has", fastPath))
 			}
+			if !slices.Contains(wireGuards, wireGuard) {
+				return cli.UsageError(cmd, fmt.Errorf("--wireguard %q: use auto, kernel or userspace", wireGuard))
+			}
 			if os.Geteuid() != 0 {
 				return fmt.Errorf("the agent needs root for network namespaces and devices: run it as root or with systemd")
 			}
@@ -152,7 +156,7 @@ Their sockets would give a task control of the cluster or the node.`,
 			if _, err := ulimit.Parse(ulimits); err != nil {
 				return cli.UsageError(cmd, fmt.Errorf("--default-ulimit: %w", err))
 			}
-			return runAgent(cmd.Context(), cfg, runDir, dataPath, fastPath, dockerEngine, hidden, ulimits, ctr)
+			return runAgent(cmd.Context(), cfg, runDir, dataPath, fastPath, wireGuard, dockerEngine, hidden, ulimits, ctr)
 		},
 	}
 	f := cmd.Flags()
@@ -172,6 +176,9 @@ Their sockets would give a task control of the cluster or the node.`,
 	f.IntVar(&cfg.ControlPort, "control-port", agent.DefaultControlPort, "TCP port of the control API between nodes")
 	f.IntVar(&cfg.GossipPort, "gossip-port", agent.DefaultGossipPort, "TCP and UDP port for gossip between nodes")
 	f.IntVar(&cfg.EncryptionPort, "encryption-port", spec.DefaultEncryptionPort, "UDP port for encrypted networks, which use the next port, too; 0: run no tasks of such networks")
+	f.StringVar(&wireGuard, "wireguard", "auto",
+		"WireGuard of encrypted networks: kernel, userspace (a process, which needs /dev/net/tun), or auto (kernel if "+
+			"the kernel has it, else userspace)")
 	f.StringVar(&cfg.SocketGroup, "socket-group", agent.DefaultSocketGroup, "group allowed to use the agent's socket (equivalent to root on the cluster); if the group doesn't exist, only root can")
 	f.StringVar(&cfg.DockerSocket, "docker-socket", "", "socket to serve Docker's API on, for the docker command; none: don't serve it (default: docker.sock in --run-dir)")
 	f.StringVar(&dockerEngine, "docker-engine", "", "socket of this machine's Docker Engine, whose containers can use Shoal's networks; off: leave Docker alone (default "+engine.DefaultHost+"; with another --instance: off)")
@@ -201,6 +208,7 @@ Their sockets would give a task control of the cluster or the node.`,
 	_ = cmd.RegisterFlagCompletionFunc("log-format", cobra.FixedCompletions([]string{"text", "json"}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("data-path", cobra.FixedCompletions(DataPaths, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("fast-path", cobra.FixedCompletions(fastPaths, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("wireguard", cobra.FixedCompletions(wireGuards, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
@@ -211,6 +219,9 @@ var DataPaths = []string{"auto", "ipvs", "nft"}
 
 // fastPaths are the values of --fast-path.
 var fastPaths = []string{"auto", "network", "off", "6.1", "6.12"}
+
+// wireGuards are the values of --wireguard.
+var wireGuards = []string{"auto", vxlan.WireGuardKernel, vxlan.WireGuardUserspace}
 
 // defaultInstance is that of the only agent on a machine.
 const defaultInstance = "shoal"

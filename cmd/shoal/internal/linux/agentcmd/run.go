@@ -43,7 +43,7 @@ import (
 )
 
 // runAgent picks the implementations and runs the agent.
-func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath, dockerEngine string, hidden, ulimits []string, ctr container.Config) error {
+func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath, wireGuard, dockerEngine string, hidden, ulimits []string, ctr container.Config) error {
 	if err := vxlan.Probe(); err != nil {
 		return err
 	}
@@ -62,12 +62,18 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 			cfg.Log.Warn("can't close the fast path", "err", err)
 		}
 	}()
-	dp := vxlan.New(vxlan.Config{Instance: cfg.Instance, FastPath: cfg.FastPath != nil, Log: cfg.Log, Notices: notices})
+	wires := vxlan.Config{Instance: cfg.Instance, Log: cfg.Log, WireGuardDir: filepath.Join(runDir, "wg")}
+	cleaner := vxlan.New(wires)
+	if wires.FastPath, wires.Notices = cfg.FastPath != nil, notices; wireGuard != "auto" {
+		wires.WireGuard = wireGuard
+	}
+	dp := vxlan.New(wires)
 	cfg.Overlay = dp
 	cfg.WatchKernel, cfg.Drops = dp.Watch, dp.Drops
 	cfg.UnderlayMTU, cfg.UnderlayDevices = dp.UnderlayMTU, dp.UnderlayDevices
 	if cfg.EncryptionPort != 0 {
-		cfg.WireGuard, cfg.WireGuardInstalled, cfg.Unheard = vxlan.ProbeWireGuard, vxlan.WireGuardInstalled, dp.Unheard
+		cfg.WireGuard, cfg.WireGuardInstalled, cfg.Unheard = dp.ProbeWireGuard, dp.WireGuardInstalled, dp.Unheard
+		cfg.WireGuardKind = dp.WireGuardKind
 	}
 	cfg.OpenProber = func(netns string) (agent.Prober, error) { return vxlan.OpenProber(netns) }
 	if err := ingressnft.Probe(); err != nil {
@@ -101,7 +107,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	cfg.NameServer = names
 	cfg.Cleanup = func() error {
 		return errors.Join(addresses.Cleanup(), os.RemoveAll(cfg.Addresses.File), proxies.Cleanup(), slots.Cleanup(), translations.Cleanup(),
-			names.Cleanup(), lans.Cleanup(), closeFastPath(), ports.Cleanup(), vxlan.Cleanup(cfg.Instance), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
+			names.Cleanup(), lans.Cleanup(), closeFastPath(), ports.Cleanup(), cleaner.Cleanup(), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
 	}
 	cfg.HostRoutes = func() []netip.Prefix {
 		rs, err := nl.HostRoutes()

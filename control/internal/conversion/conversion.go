@@ -1,0 +1,162 @@
+// Package conversion takes the steps in which networks and clusters turn encryption on.
+//
+// The steps are in Raft, so a new leader goes on where the last one was. A step is due when every node has reported that
+// it has completed the one before. That includes nodes that are down: their kernels may still send.
+package conversion
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/spec"
+)
+
+const (
+	// interval is the time between two steps, at least. Packets that are on their way arrive in it.
+	interval = 500 * time.Millisecond
+	// maxWaits limits the reasons that are kept of a node, and returned for a step. maxWait limits the bytes of one.
+	maxWaits = 20
+	maxWait  = 1024
+)
+
+// Config is what Steps needs of its manager.
+type Config struct {
+	Read    func(func(*state.State))
+	Propose func(context.Context, state.Command) (state.Result, error)
+	Log     *slog.Logger
+}
+
+// Steps knows how far the nodes are.
+type Steps struct {
+	cfg Config
+
+	mu    sync.Mutex
+	nodes map[string]progress // by ID
+}
+
+// progress is what a node has reported last.
+type progress struct {
+	applied uint64
+	waits   map[string]string // by network ID; "" is the cluster
+	rest    string            // for all others, if there were too many
+}
+
+// New returns Steps that know of no node.
+func New(cfg Config) *Steps { return &Steps{cfg: cfg, nodes: map[string]progress{}} }
+
+// Hear takes from a node's report the index of the assignment that it has applied, and the steps that are incomplete.
+func (s *Steps) Hear(node string, applied uint64, waits map[string]string) {
+	p := progress{applied: applied}
+	for id, why := range waits {
+		if why = strings.ToValidUTF8(why[:min(len(why), maxWait)], ""); len(p.waits) == maxWaits || len(id) > spec.IDLen {
+			p.rest = why
+			continue
+		}
+		if p.waits == nil {
+			p.waits = map[string]string{}
+		}
+		p.waits[id] = why
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.nodes[node] = p
+}
+
+// Network returns what the next step of a network waits for; nothing if it has none, or if that is due.
+func (s *Steps) Network(st *state.State, n spec.Network) []string {
+	if n.Encrypting == "" {
+		return nil
+	}
+	if n.Encrypting == spec.EncryptAccept && st.Encryption().All == spec.EncryptAccept {
+		return s.Cluster(st)
+	}
+	return s.waits(st, n.ID, n.Encrypting, n.Version)
+}
+
+// Cluster is Network for the cluster. Its first step waits for all networks, so that all can still be cancelled.
+func (s *Steps) Cluster(st *state.State) []string {
+	e := st.Encryption()
+	if e.All == "" || e.All == spec.EncryptDone {
+		return nil
+	}
+	if out := s.waits(st, "", e.All, e.AllVersion); len(out) > 0 {
+		return out
+	}
+	for _, n := range st.Conversions().Networks() {
+		if out := s.waits(st, n.ID, n.Encrypting, n.Version); len(out) > 0 && (e.All != spec.EncryptAccept || n.Encrypting == e.All) {
+			return out
+		}
+	}
+	if lagging := st.Conversions().Lagging(); len(lagging) > 0 {
+		return []string{"these networks have further steps: " + spec.Few(lagging)}
+	}
+	return nil
+}
+
+// waits returns which nodes haven't completed a step, and why.
+func (s *Steps) waits(st *state.State, id, step string, index uint64) (out []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, n := range st.Nodes() {
+		p, unable := s.nodes[n.ID], st.Conversions().Unable(id, n)
+		_, hasKey := spec.ToPeerKeys(n.EncryptionKeys).Of(st.Encryption().Use)
+		switch why := cmp.Or(p.waits[id], p.rest); {
+		case len(out) == maxWaits:
+			return out
+		case n.Status != spec.NodeReady:
+			out = append(out, fmt.Sprintf("node %s is down: start it, or remove it with 'shoal node rm %[1]s'", n.Name))
+		case unable != "" && step == spec.EncryptAccept:
+			out = append(out, unable)
+		case p.applied < index:
+			out = append(out, fmt.Sprintf("node %s hasn't applied the step %s yet", n.Name, step))
+		case why != "":
+			out = append(out, fmt.Sprintf("node %s: %s", n.Name, why))
+		case n.Encrypts && !hasKey && step == spec.EncryptAccept:
+			out = append(out, fmt.Sprintf("node %s has no key yet", n.Name))
+		}
+	}
+	return out
+}
+
+// due returns the steps that can be taken now.
+func (s *Steps) due(st *state.State) (out []*state.Convert) {
+	e := st.Encryption()
+	if !e.Converts {
+		return nil
+	}
+	if e.All != "" && e.All != spec.EncryptDone && len(s.Cluster(st)) == 0 {
+		out = append(out, &state.Convert{Step: e.AllVersion})
+	}
+	for _, n := range st.Conversions().Networks() {
+		held := n.Encrypting == spec.EncryptAccept && e.All == spec.EncryptAccept
+		if !held && len(s.Network(st, n)) == 0 {
+			out = append(out, &state.Convert{Network: n.ID, Step: n.Version})
+		}
+	}
+	return out
+}
+
+// Lead takes the steps until ctx ends.
+func (s *Steps) Lead(ctx context.Context) {
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		clear(s.nodes)
+	}()
+	for sleep.For(ctx, interval) {
+		var due []*state.Convert
+		s.cfg.Read(func(st *state.State) { due = s.due(st) })
+		for _, c := range due {
+			if _, err := s.cfg.Propose(ctx, state.Command{Convert: c}); err != nil && ctx.Err() == nil {
+				s.cfg.Log.Warn("can't take the next step that turns encryption on; retrying", "network", c.Network, "error", err)
+			}
+		}
+	}
+}
