@@ -2,6 +2,8 @@ package control
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -42,7 +44,7 @@ func nextEncryption(e spec.Encryption, nodes []spec.Node, settled func(spec.Node
 	age := now.Sub(time.UnixMilli(e.Since))
 	ready, all := true, true // nodes have the newest key, and everybody's
 	for _, n := range nodes {
-		if !n.Encrypts {
+		if !n.Encrypts || spec.InMesh(n.Addr) {
 			continue
 		}
 		_, has := spec.ToPeerKeys(n.EncryptionKeys).Of(e.Newest)
@@ -94,15 +96,19 @@ func (m *Manager) keepEncryption(ctx context.Context) {
 }
 
 // withEncryption is n with what a report says of its WireGuard, as far as the log may have that
-// yet. Keys that no node would make are ignored.
+// yet. Keys that no node would make are ignored. An agent that starts, or mends its device, reports none
+// for a moment. Its keys stay then, because the other nodes would end their sessions with it.
 func (m *Manager) withEncryption(n spec.Node, r *shoalv1.ReportRequest) spec.Node {
+	had := n.EncryptionKeys
 	n.Encrypts, n.EncryptsWhy, n.EncryptionKeys = false, "", nil
 	if m.level() < 6 {
 		return n
 	}
 	keys := api.ToEncryptionKeys(r.EncryptionKeys)
 	n.Encrypts, n.EncryptsWhy = r.Encrypts, r.EncryptsWhy
-	if spec.ValidateEncryptionKeys(keys) == nil {
+	if len(keys) == 0 && r.Encrypts && !spec.InMesh(n.Addr) {
+		n.EncryptionKeys = had
+	} else if spec.ValidateEncryptionKeys(keys) == nil {
 		n.EncryptionKeys = keys
 	}
 	return n
@@ -119,6 +125,10 @@ func (s *service) RotateEncryption(ctx context.Context, req *connect.Request[sho
 	if err != nil {
 		return nil, err
 	}
+	if !slices.ContainsFunc(nodes, func(n spec.Node) bool { return !spec.InMesh(n.Addr) }) {
+		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("the mesh encrypts all networks, so they have "+
+			"no keys to rotate: its sessions get new keys every two minutes"))
+	}
 	if first, repeated := firstResult(ctx); first.Err != nil {
 		return nil, errorOf(first)
 	} else if !req.Msg.Look && !repeated {
@@ -134,7 +144,7 @@ func (s *service) RotateEncryption(ctx context.Context, req *connect.Request[sho
 	}
 	out := &shoalv1.RotateEncryptionResponse{Encryption: api.Encryption(e)}
 	for _, n := range nodes {
-		if _, has := spec.ToPeerKeys(n.EncryptionKeys).Of(e.Newest); n.Encrypts && !has {
+		if _, has := spec.ToPeerKeys(n.EncryptionKeys).Of(e.Newest); n.Encrypts && !has && !spec.InMesh(n.Addr) {
 			out.Waits = append(out.Waits, n.Name)
 		}
 	}

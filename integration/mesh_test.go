@@ -227,6 +227,9 @@ func TestIntoTheMesh(t *testing.T) {
 	s.fails("node5", "leave out --listen-addr", "%s", join+"--data-path-addr eth0 "+s.addrOf("node4"))
 	s.ok("node5", "%s", join+s.addrOf("node4")) // a worker
 	s.fair("from behind the NAT", s.parseLoad(s.ok("node1", "shoal run --rm --node node5 --network safe -- %s/load -n 5 http://vault/", bin)), 1)
+	s.ok("node1", "shoal net update --opt encrypted app")
+	open[0].echo(100)
+	s.fails("node1", "the mesh of node", "shoal svc update --publish-add 2377:9000/udp web")
 	s.ok("node5", "shoal leave")
 	if n := len(s.meshNodes("node1")); n != 4 {
 		t.Errorf("%d nodes are listed", n)

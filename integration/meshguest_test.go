@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,7 +10,7 @@ import (
 	"github.com/shoalnet/shoal/lab"
 )
 
-// TestMeshInKernel has the kernel's WireGuard on a direct way through a NAT, on a relayed one, and on a link.
+// TestMeshInKernel has the kernel's WireGuard on a direct way through a NAT, and with wireguard-go at the end of a relayed way.
 func TestMeshInKernel(t *testing.T) {
 	long(t)
 	if !inVM {
@@ -18,6 +19,13 @@ func TestMeshInKernel(t *testing.T) {
 	s := own(t, "meshk", lab.Options{Nodes: 3, Managers: 1, Mesh: true, Sites: []lab.Site{
 		{Name: "home", Nodes: []string{"node2"}}, {Name: "office", Nodes: []string{"node3"}, NAT: lab.NATRandom},
 	}})
+	s.Args = append(s.Args, "--wireguard", "userspace") // node3 gets the other kind
+	if err := errors.Join(s.KillAgent("node3"), s.Start(t.Context(), "node3")); err != nil {
+		t.Fatal(err)
+	}
+	if out := s.ok("node3", "shoal info"); !strings.Contains(out, "wireguard-go") {
+		t.Fatalf("info: %s", out)
+	}
 	plain, vxlan, _ := s.tap("Host: web", true)
 	if out := s.ok("node2", "shoal info"); !strings.Contains(out, "WireGuard of the kernel") {
 		t.Fatalf("info: %s", out)

@@ -49,6 +49,13 @@ func (m *MeshNode) Validate() error {
 // MeshAddr returns a node's address in the mesh, by its number.
 func MeshAddr(number int) netip.Addr { return addToV4(MeshPrefix.Addr(), uint32(number)) }
 
+// Meshed reports whether the packets of encrypted networks take the mesh to a node, and need no WireGuard of their own. A node
+// moves into the mesh only when it reaches all others there, so one end is enough.
+func (v *View) Meshed(p Peer) bool { return InMesh(v.Underlay.Addr) || InMesh(p.Addr) }
+
+// Encrypts reports whether this node can exchange packets of encrypted networks with another.
+func (v *View) Encrypts(p Peer) bool { return p.Keys != PeerKeys{} || v.Meshed(p) }
+
 // sharedRange is for the customers of carriers' NATs (RFC 6598). Some VPNs use it, too.
 var sharedRange = netip.MustParsePrefix("100.64.0.0/10")
 

@@ -17,6 +17,7 @@ import (
 	mesh "github.com/shoalnet/shoal/internal/mesh/process"
 	names "github.com/shoalnet/shoal/internal/names/process"
 	proxy "github.com/shoalnet/shoal/internal/proxy/process"
+	"github.com/shoalnet/shoal/internal/wguser"
 	"github.com/shoalnet/shoal/runtime/attached"
 	"github.com/shoalnet/shoal/runtime/container"
 )
@@ -37,6 +38,9 @@ func runHelper() {
 		os.Exit(code)
 	}
 	if handled, code := mesh.Dispatch(os.Args); handled {
+		os.Exit(code)
+	}
+	if handled, code := wguser.Dispatch(os.Args); handled {
 		os.Exit(code)
 	}
 	socket := cmp.Or(os.Getenv("SHOAL_SOCKET"), cli.DefaultSocket)

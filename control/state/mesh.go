@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 
 	"github.com/shoalnet/shoal/spec"
@@ -12,8 +13,9 @@ type EnableMesh struct{}
 
 // meshRules checks the nodes of a cluster against the mesh.
 type meshRules struct {
-	on    bool
-	nodes []*node
+	on       bool
+	nodes    []*node
+	services map[string]*service
 }
 
 // enable reports why the mesh can't be turned on.
@@ -28,6 +30,17 @@ func (m meshRules) enable() error {
 		case n.Addr.Is6() && len(m.nodes) > 1:
 			return failf(ErrInvalid, "the nodes reach each other over IPv6, so they can't move into the mesh one by one: "+
 				"create a new cluster with 'shoal init --mesh'")
+		}
+	}
+	ports := map[int]bool{}
+	for _, n := range m.nodes {
+		ports[n.ControlPort] = true
+	}
+	for _, id := range slices.Sorted(maps.Keys(m.services)) {
+		for _, p := range m.services[id].Ports {
+			if p.Protocol == spec.UDP && ports[int(p.Published)] {
+				return failf(ErrInUse, "service %s publishes port %d/udp, which the mesh needs: publish another", m.services[id].Spec.Name, p.Published)
+			}
 		}
 	}
 	return nil
@@ -59,7 +72,9 @@ func (m meshRules) admit(in *spec.Node, was *spec.MeshNode, number int) error {
 	return nil
 }
 
-func (s *State) mesh() meshRules { return meshRules{s.cluster != nil && s.cluster.Mesh, s.order} }
+func (s *State) mesh() meshRules {
+	return meshRules{s.cluster != nil && s.cluster.Mesh, s.order, s.services}
+}
 
 func (s *State) enableMesh() Result {
 	m := s.mesh()

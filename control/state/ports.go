@@ -153,6 +153,8 @@ func (s *State) shoalPort(p spec.Port) string {
 		n := s.nodes[id]
 		own := spec.Port{Published: p.Published, Protocol: p.Protocol, Addr: n.Addr} // both listen at this address only
 		switch {
+		case s.cluster.Mesh && int(p.Published) == n.ControlPort && p.Protocol != spec.SCTP: // at all addresses
+			return "the mesh of node " + n.Name + " (--control-port)"
 		case !p.Clashes(own):
 		case int(p.Published) == n.GossipPort && p.Protocol != spec.SCTP:
 			return "gossip of node " + n.Name + " (--gossip-port)"

@@ -52,7 +52,7 @@ func egressFault(v *spec.View, name string, network spec.Network) (why, hint str
 	case holder.ID == v.Self:
 	case network.Driver == spec.DriverBridge:
 		return fmt.Sprintf("%s holds the address %s, and the bridge network %s is only here", holder.Name, name, network.Name), move
-	case network.Encrypted && holder.Keys == spec.PeerKeys{}:
+	case network.Encrypted && !v.Encrypts(holder):
 		return fmt.Sprintf("%s holds the address %s, and lacks WireGuard for network %s", holder.Name, name, network.Name), move
 	case holder.Dark:
 		return fmt.Sprintf("%s holds the address %s, and is unreachable over VXLAN", holder.Name, name), move

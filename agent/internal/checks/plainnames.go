@@ -13,7 +13,7 @@ import (
 
 // PlainNames warns of services that share an encrypted network, while their names lead over another one.
 func PlainNames(_ context.Context, n *doctor.Node, r *doctor.Report) {
-	if c := n.Cluster(); c.HasAll && !n.Self.Cluster.Encrypt {
+	if c := n.Cluster(); c.HasAll && !n.Self.Cluster.Encrypt && !n.Self.InMesh() {
 		r.Add("encrypted", plainFindings(c)...)
 	}
 }

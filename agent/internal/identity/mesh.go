@@ -20,7 +20,7 @@ type Outer struct {
 }
 
 // InMesh reports whether the node has its address in the mesh.
-func (id *Identity) InMesh() bool { return spec.InMesh(id.Addr) }
+func (id *Identity) InMesh() bool { return id.Cluster.Mesh && spec.InMesh(id.Addr) }
 
 // EnterMesh gives the node the address of its number in the mesh.
 func (id *Identity) EnterMesh() {

@@ -58,7 +58,7 @@ type carrier struct {
 func start(ctx context.Context, self mesh.Self, s Settings, fail func(error)) (*carrier, error) {
 	c := &carrier{self: self, public: self.Key.Public(), host: &host{instance: s.Instance, self: self}}
 	c.links = newLinks(c)
-	inKernel, mtu, err := c.host.prepare(s.Userspace)
+	inKernel, mtu, err := c.host.prepare(s.WireGuard)
 	if err != nil {
 		return nil, err
 	}

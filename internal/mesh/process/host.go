@@ -57,13 +57,14 @@ var errForeign = errors.New("device " + reserved.DevMesh + " belongs to another 
 
 // prepare decides on the kind of WireGuard, and returns the device's MTU. It creates the kernel's device, and removes one
 // of the wrong kind.
-func (h *host) prepare(userspace bool) (inKernel bool, mtu int, err error) {
+func (h *host) prepare(kind string) (inKernel bool, mtu int, err error) {
+	userspace, kernel := kind == "userspace", kind == "kernel"
 	l, err := ownDevice(h.instance)
 	if err != nil {
 		return false, 0, err
 	}
 	if l != nil {
-		if inKernel = l.Type() == "wireguard"; !inKernel || !userspace { // another device would lose the node's sockets
+		if inKernel = l.Type() == "wireguard"; inKernel && !userspace || !inKernel && !kernel {
 			return inKernel, min(max(l.Attrs().MTU, mesh.MinMTU), mesh.MaxMTU), nil
 		}
 		if err := netlink.LinkDel(l); err != nil {
@@ -75,7 +76,10 @@ func (h *host) prepare(userspace bool) (inKernel bool, mtu int, err error) {
 	}
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU = reserved.DevMesh, mesh.MaxMTU
-	if err = netlink.LinkAdd(&netlink.Wireguard{LinkAttrs: attrs}); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
+	switch err = netlink.LinkAdd(&netlink.Wireguard{LinkAttrs: attrs}); {
+	case errors.Is(err, unix.EOPNOTSUPP) && kernel:
+		return false, 0, errors.New("the kernel has no WireGuard: run 'modprobe wireguard', or start the agent with --wireguard auto")
+	case err != nil && !errors.Is(err, unix.EOPNOTSUPP):
 		return false, 0, fmt.Errorf("create device %s: %w", reserved.DevMesh, err)
 	}
 	return err == nil, mesh.MaxMTU, nil

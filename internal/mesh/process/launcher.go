@@ -30,7 +30,7 @@ const (
 // Settings are what a process needs of the agent's flags. An agent with other settings replaces the process.
 type Settings struct {
 	Instance  string `json:"instance"`
-	Userspace bool   `json:"userspace"` // use wireguard-go even if the kernel has WireGuard
+	WireGuard string `json:"wireguard"` // kernel or userspace; anything else: the kernel's if it has one
 }
 
 // identity is the argument of a process.
