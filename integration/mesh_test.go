@@ -363,7 +363,7 @@ func TestMeshAtSecondAddress(t *testing.T) {
 	long(t)
 	s := own(t, "meshtwo", lab.Options{Nodes: 2, NoInit: true, Sites: []lab.Site{{Name: "home", Nodes: []string{"node2"}}}})
 	s.ok("node1", "ip addr add 172.30.0.77/24 dev eth0")
-	s.ok("node1", "docker network create own")
+	s.ok("node1", "docker -H unix://%s/run/docker.sock network create own", s.NodeList[0].Dir)
 	if out := s.ok("node1", "shoal init --mesh --advertise-addr 172.30.0.77"); !strings.Contains(out, " 172.30.0.77\n") {
 		t.Errorf("init names another address:\n%s", out)
 	}

@@ -23,6 +23,9 @@ type handshake struct {
 
 	response []byte // this node's last
 	greeted  time.Time
+
+	heard   []byte // the last initiation that WireGuard got
+	heardAt time.Time
 }
 
 // isStuck reports whether the other end ignores this node's initiations. It does so if this machine's clock was set back.
@@ -95,7 +98,12 @@ func (e *Engine) hearHandshake(p *pair, packet []byte) bool {
 			return false
 		}
 		crossed := h.initiation != nil && now.Sub(h.made) < initiationLife && !h.isStuck(now)
-		return !crossed || e.self.Number > int(p.number)
+		// wireguard-go answers two copies that its workers take at the same time, and keeps only the second's keys.
+		repeated := bytes.Equal(h.heard, packet) && now.Sub(h.heardAt) < stuckAfter
+		if repeated || crossed && e.self.Number < int(p.number) {
+			return false
+		}
+		h.heard, h.heardAt = slices.Clone(packet), now
 	case wgResponse:
 		if h.initiation != nil && bytes.Equal(h.initiation[4:8], packet[8:12]) {
 			e.finishHandshake(p)

@@ -16,6 +16,7 @@ const (
 // portable are the packages that the commands outside of linuxPackages may depend on. They build for macOS and Windows.
 var portable = []string{
 	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
+	"./internal/waytext",
 	"./internal/defaults", "./internal/distance", "./internal/durable", "./internal/findings", "./internal/imagecheck", "./internal/msgio", "./internal/registryauth",
 	"./internal/reserved", "./internal/sleep", "./internal/textfile", "./internal/certpem", "./internal/access",
 	"./internal/machine", "./internal/sorted", "./internal/cause/...", "./internal/problems", "./internal/prose",
