@@ -16,6 +16,14 @@ import (
 func TestChaos(t *testing.T) {
 	long(t)
 	t.Parallel()
+	runChaos(t, false)
+}
+
+func runChaos(t *testing.T, mesh bool) chaos.Report {
+	name, flags := "chaos", ""
+	if mesh {
+		name, flags = "natchaos", " CHAOS=-mesh"
+	}
 	seed, length := seedtest.Get(t, 1, "SHOAL_CHAOS_SEED"), 2*time.Minute
 	if v := os.Getenv("SHOAL_CHAOS_SECONDS"); v != "" {
 		n, err := strconv.ParseUint(v, 10, 32)
@@ -24,15 +32,16 @@ func TestChaos(t *testing.T) {
 		}
 		length = time.Duration(n) * time.Second
 	}
-	r, err := chaos.Run(t.Context(), chaos.Options{Seed: seed, Duration: length, Bin: bin, Name: labName("chaos"), Out: t.Output()})
+	r, err := chaos.Run(t.Context(), chaos.Options{Seed: seed, Duration: length, Bin: bin, Name: labName(name), Mesh: mesh, Out: t.Output()})
 	t.Logf("seed %d: %s", seed, r)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range r.Problems {
-		t.Errorf("make chaos SEED=%d: %s", seed, p)
+		t.Errorf("make chaos SEED=%d%s: %s", seed, flags, p)
 	}
 	if r.Rounds == 0 || r.Commands == 0 || r.Concurrent == 0 || r.Requests == 0 || r.Traces == 0 {
 		t.Errorf("nothing was done: %s", r)
 	}
+	return r
 }

@@ -132,6 +132,7 @@ declare -A topics=(
   [network]='attack causes compare fastpath firewalladvice flood multicast outside scenes sceneupgrade sockets stable'
   [routes]='canary proxy routecerts routeorders'
   [door]='door'
+  [nat]='meshchaos'
 )
 
 # topic_of FILE prints the topic of a file of integration.

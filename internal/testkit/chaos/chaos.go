@@ -17,6 +17,9 @@
 // During each round, clients at all nodes give concurrent commands, whose history must be
 // linearizable (shared.go).
 //
+// A lab with the mesh has nodes behind NATs, and further faults (mesh.go). The mesh must repair
+// each of these in time (repair.go), and send no plain packet (capture.go).
+//
 // What is right is known from what commands were answered (model.go), and measured
 // by requests from inside tasks, not by what the agents say of themselves.
 package chaos
@@ -51,6 +54,7 @@ type Options struct {
 	Nodes    int           // 0: 5
 	Faults   []string      // only these; empty: all that are enabled
 	DataPath string        // of every agent; empty: its own choice
+	Mesh     bool          // a cluster with the mesh, and three nodes behind NATs
 	Keep     bool          // leave the lab when something was found
 	Out      io.Writer     // what is done, a line each
 	// LeaderFaults, if set, replace a round's random steps: each hits the leader in turn (leader.go).
@@ -62,14 +66,20 @@ type Report struct {
 	Rounds, Commands, Refused, Doubtful, Faults, Requests, Traces int
 	// Concurrent counts the commands that were checked for linearizability.
 	Concurrent int
+	// Repairs counts the timed repairs of the mesh, and Packets those that its captures have read.
+	Repairs, Packets int
 	// Problems are promises that were not kept, each with where and how.
 	Problems []string
 }
 
 func (r Report) String() string {
+	mesh := ""
+	if r.Packets > 0 {
+		mesh = fmt.Sprintf("%d repairs, %d packets, ", r.Repairs, r.Packets)
+	}
 	return fmt.Sprintf("%d rounds, %d commands (%d refused, %d left open), %d faults, "+
-		"%d concurrent commands, %d requests and %d traces checked: %d problems",
-		r.Rounds, r.Commands, r.Refused, r.Doubtful, r.Faults, r.Concurrent, r.Requests, r.Traces, len(r.Problems))
+		"%d concurrent commands, %s%d requests and %d traces checked: %d problems",
+		r.Rounds, r.Commands, r.Refused, r.Doubtful, r.Faults, r.Concurrent, mesh, r.Requests, r.Traces, len(r.Problems))
 }
 
 // world is a run.
@@ -97,6 +107,8 @@ type world struct {
 	routeCA *x509.CertPool // nil: not read yet
 
 	lanAddrs map[string]string // of the slots on the LAN
+
+	captures map[string]*capture // by namespace
 }
 
 // Run does it. The error is for what kept it from being done, like a lab that does
@@ -114,7 +126,12 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 				name, strings.Join(leaderKinds, ", "))
 		}
 	}
-	w := &world{o: o, logs: map[string]int64{}, storeless: map[string]bool{}, disasters: map[string]bool{}, began: time.Now()}
+	for _, k := range kinds {
+		if slices.Contains(o.Faults, k.name) && !k.labs.has(o.Mesh) {
+			return Report{}, fmt.Errorf("fault %q is only for labs %s: leave it out, or use such a lab", k.name, k.labs)
+		}
+	}
+	w := &world{o: o, captures: map[string]*capture{}, logs: map[string]int64{}, storeless: map[string]bool{}, disasters: map[string]bool{}, began: time.Now()}
 	w.say("seed %d, %s, %d nodes", o.Seed, o.Duration, o.Nodes)
 	if err := w.up(ctx); err != nil {
 		return w.Report, err
@@ -132,6 +149,11 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 		}
 		w.checkNothingLeft()
 	}()
+	stopCaptures, err := w.startCaptures(ctx)
+	if err != nil {
+		return w.Report, err
+	}
+	defer stopCaptures()
 	if err := w.loadImage(ctx); err != nil {
 		return w.Report, fmt.Errorf("load the image: %w", err)
 	}
@@ -153,7 +175,7 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 		if len(w.Problems) == 0 && ctx.Err() == nil && len(o.LeaderFaults) == 0 {
 			w.disaster(ctx)
 		}
-		if len(w.Problems) > 0 {
+		if w.checkCaptures(); len(w.Problems) > 0 {
 			w.explain(ctx)
 			break // what follows from it would hide it
 		}
@@ -161,7 +183,7 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 	if len(w.Problems) == 0 && ctx.Err() == nil {
 		w.say("removing everything")
 		w.checkRemoval(ctx)
-		if len(w.Problems) > 0 {
+		if w.checkCaptures(); len(w.Problems) > 0 {
 			w.explain(ctx)
 		}
 	}
@@ -195,7 +217,7 @@ func (w *world) up(ctx context.Context) error {
 	uctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	l, err := lab.Up(uctx, lab.Options{Name: w.o.Name, Dir: dir, Nodes: w.o.Nodes, Managers: 3, Binary: filepath.Join(w.o.Bin, "shoal"), DataPath: w.o.DataPath,
-		Containers: len(w.o.LeaderFaults) == 0})
+		Containers: len(w.o.LeaderFaults) == 0, Mesh: w.o.Mesh, Sites: w.o.sites()})
 	if err != nil {
 		w.unmount()
 		_ = os.RemoveAll(dir)
@@ -203,6 +225,7 @@ func (w *world) up(ctx context.Context) error {
 	}
 	w.lab = l
 	w.model = newModel(w.o.Nodes)
+	w.saySites()
 	return nil
 }
 
@@ -253,6 +276,15 @@ func (w *world) round(ctx context.Context) {
 	if w.checkHistory(ctx, clients); short || len(w.Problems) > 0 || ctx.Err() != nil {
 		return
 	}
+	if w.o.Mesh {
+		if err := w.checkRepairs(ctx); err != nil && ctx.Err() == nil {
+			w.problem("repairs of the mesh: %v", err)
+			return
+		}
+		if w.awaitQuiet(ctx); len(w.Problems) > 0 || ctx.Err() != nil {
+			return
+		}
+	}
 	if err := w.checkObstacle(ctx); err != nil && ctx.Err() == nil {
 		w.problem("obstacle: %v", err)
 	}
@@ -302,7 +334,7 @@ func (w *world) randomSteps(ctx context.Context, clients *workload.Workload) {
 
 // explain shows how things are where something was found.
 func (w *world) explain(ctx context.Context) {
-	for _, c := range [][]string{{"node", "ls"}, {"net", "ls"}, {"svc", "ls"}, {"ps", "-a", "--no-trunc"}} {
+	for _, c := range [][]string{{"node", "ls", "-o", "wide"}, {"net", "ls"}, {"svc", "ls"}, {"ps", "-a", "--no-trunc"}} {
 		for _, n := range w.lab.NodeList {
 			if out, err := w.lab.Run(ctx, n.Name, append([]string{w.lab.Binary}, c...)...); err == nil {
 				w.say("%s: shoal %s\n%s", n.Name, strings.Join(c, " "), out)

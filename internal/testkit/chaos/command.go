@@ -339,12 +339,13 @@ func (w *world) taskConnect(ctx context.Context, name string) {
 	}
 }
 
-// nodeAvailability drains a node, or takes it back; two stay active.
+// nodeAvailability drains a node, or takes it back; two stay active, and one of them can hold the floating address.
 func (w *world) nodeAvailability(ctx context.Context) {
 	name := pick(w, sorted(w.model.nodes))
 	n := w.model.nodes[name]
 	to := "active"
-	if n.availability == "active" && len(w.model.active()) > 2 {
+	others := slices.DeleteFunc(w.model.active(), func(o string) bool { return o == name })
+	if n.availability == "active" && len(w.model.active()) > 2 && w.mayHold(others) {
 		to = pick(w, []string{"drain", "pause"})
 	}
 	switch w.shoal(ctx, "node", "update", "--availability", to, name) {

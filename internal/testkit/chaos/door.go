@@ -14,16 +14,21 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // This file has the front door: a floating address that lasts for the whole run, routes, and canaries.
 
-// front is the floating address.
-var front = lab.Outside.Prev()
+// front is the floating address. It is far from the nodes, and from the routers, which count down from the outside.
+var front = netip.MustParseAddr("172.30.0.64")
 
 func (w *world) openDoor(ctx context.Context) error {
-	_, err := w.lab.Run(ctx, "node1", w.lab.Binary, "address", "create", "front", front.String())
+	args := []string{w.lab.Binary, "address", "create", "front", front.String()}
+	for _, n := range w.lab.NodeList {
+		if n.Site != "" {
+			args = append(args, "--constraint", "node.name!="+n.Name)
+		}
+	}
+	_, err := w.lab.Run(ctx, "node1", args...)
 	return err
 }
 
@@ -31,7 +36,7 @@ func (w *world) openDoor(ctx context.Context) error {
 func (w *world) doorCommand(ctx context.Context) {
 	names := w.model.sureServices()
 	if len(names) == 0 || w.rng.IntN(2) == 0 {
-		w.shoal(ctx, "address", "move", "-d", "front", pick(w, sorted(w.model.nodes)))
+		w.shoal(ctx, "address", "move", "-d", "front", pick(w, w.public()))
 		return
 	}
 	share := pick(w, []string{"10%", "50%"})
@@ -52,11 +57,11 @@ func (w *world) endCanaries(ctx context.Context, l lists) (err error) {
 	return err
 }
 
-// mayHold reports whether one of some nodes isn't drained. A drained node is never the last resort for an address.
+// mayHold reports whether one of some nodes is on the address's link, and isn't drained. A drained node is never the last resort for an address.
 func (w *world) mayHold(nodes []string) bool {
 	return slices.ContainsFunc(nodes, func(name string) bool {
 		n, known := w.model.nodes[name]
-		return known && n.availability != "drain"
+		return known && n.availability != "drain" && w.labNode(name).Site == ""
 	})
 }
 

@@ -36,7 +36,19 @@ type kind struct {
 	do func(*world, context.Context) (*fault, error)
 	// quiet: it is done at quiet points only, and do heals it, too.
 	quiet bool
+	labs  labs
 }
+
+// labs are the labs that a fault or an obstacle is for.
+type labs string
+
+const (
+	allLabs  labs = ""
+	onlyMesh labs = "with the mesh"
+	noMesh   labs = "without the mesh"
+)
+
+func (l labs) has(mesh bool) bool { return l == allLabs || (l == onlyMesh) == mesh }
 
 // Kinds are the names of all faults; of those that are left out with the reason.
 func Kinds() (names []string, left map[string]string) {
@@ -61,20 +73,24 @@ var kinds = []kind{
 	{name: "kernel", do: (*world).kernel},
 	{name: "full-disk", do: (*world).fullDisk},
 	{name: "loss", do: (*world).loss},
-	{name: "data-path", do: (*world).dataPath},
+	{name: "data-path", do: (*world).dataPath, labs: noMesh},
 	{name: "mtu", do: (*world).smallerMTU},
 	{name: "address", do: (*world).otherAddress},
 	{name: "silent-resolver", do: (*world).silentResolver},
 	{name: "lost-store", do: (*world).lostStore},
 	{name: "torn-file", do: (*world).tornFile},
 	{name: "lost-disk", do: (*world).lostDisk},
-	{name: "lost-majority", do: (*world).lostMajority, quiet: true},
-	{name: "lost-managers", do: (*world).lostManagers, quiet: true},
+	{name: "lost-majority", do: (*world).lostMajority, quiet: true, labs: noMesh},
+	{name: "lost-managers", do: (*world).lostManagers, quiet: true, labs: noMesh},
+	{name: "public-address", do: (*world).newPublicAddress, labs: onlyMesh},
+	{name: "udp", do: (*world).switchUDP, labs: onlyMesh},
+	{name: "kill-mesh", do: (*world).killMesh, labs: onlyMesh},
+	{name: "kill-relay", do: (*world).killRelay, labs: onlyMesh}, // the last, because checkRepairs leaves the relay dead
 }
 
 func (w *world) enabled(quiet bool) []kind {
 	return slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool {
-		if k.quiet != quiet {
+		if k.quiet != quiet || !k.labs.has(w.o.Mesh) {
 			return true
 		}
 		if len(w.o.Faults) > 0 {
@@ -418,6 +434,14 @@ func (w *world) loss(ctx context.Context) (*fault, error) {
 		return nil, err
 	}
 	percent := 3 + w.rng.IntN(10)
+	if site := w.labNode(n).Site; site != "" {
+		w.say("  fault: the uplink of site %s loses %d %%", site, percent)
+		f, err := w.changeSite(ctx, site, func(s *lab.Site) { s.Loss = float64(percent) }, func(s *lab.Site, was lab.Site) { s.Loss = was.Loss })
+		if err == nil {
+			f.lossy = true
+		}
+		return f, err
+	}
 	w.say("  fault: %d %% of what %s sends and gets is lost", percent, n)
 	heal, err := w.onTheWay(ctx, "loss",
 		fmt.Sprintf("add rule bridge loss forward iifname %s numgen random mod 100 < %d drop", n, percent),

@@ -12,9 +12,9 @@ import (
 
 const onLAN = "lan"
 
-// keepLAN makes the network and the service if they are missing.
+// keepLAN makes the network and the service if they are missing. The nodes of a mesh share no LAN.
 func (w *world) keepLAN(ctx context.Context, l lists) error {
-	if l.lan != nil || !w.lab.NodeList[0].Addr.Is4() {
+	if l.lan != nil || w.o.Mesh || !w.lab.NodeList[0].Addr.Is4() {
 		return nil
 	}
 	// The network may be left of an earlier try.

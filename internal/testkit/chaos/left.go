@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/internal/sleep"
 )
 
@@ -89,7 +90,7 @@ func (w *world) removeAll(ctx context.Context) error {
 			return err
 		}
 		for line := range strings.Lines(out.String()) {
-			if dev, _, _ := strings.Cut(line, " "); strings.HasPrefix(dev, "sh") {
+			if dev, _, _ := strings.Cut(line, " "); strings.HasPrefix(dev, "sh") && (dev != reserved.DevMesh || !w.o.Mesh) {
 				errs = append(errs, fmt.Errorf("%s has a device %s", n.Name, dev))
 			}
 		}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/netip"
 	"strconv"
+
+	"github.com/shoalnet/shoal/lab"
 )
 
 // This file has the faults that change a node's link. Traffic must work while they last.
@@ -23,6 +25,11 @@ func (w *world) smallerMTU(ctx context.Context) (*fault, error) {
 			inNetns(ctx, w.underlay(), "ip", "link", "set", n, "mtu", strconv.Itoa(mtu)))
 	}
 	mtu := pick(w, []int{1280, 1329, 1330, 1420})
+	if site := w.labNode(n).Site; site != "" {
+		w.say("  fault: the uplink of site %s has an MTU of %d, and drops ICMP", site, mtu)
+		return w.changeSite(ctx, site, func(s *lab.Site) { s.MTU, s.NoICMP = mtu, true },
+			func(s *lab.Site, was lab.Site) { s.MTU, s.NoICMP = was.MTU, was.NoICMP })
+	}
 	w.say("  fault: %s's link has an MTU of %d", n, mtu)
 	return &fault{nodes: []string{n}, heal: func(ctx context.Context) error { return set(ctx, w.lab.MTU) }}, set(ctx, mtu)
 }

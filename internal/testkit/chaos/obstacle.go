@@ -17,6 +17,7 @@ import (
 // 'shoal trace' must say which connections it stops. Each has a service of its own.
 type obstacle struct {
 	name  string
+	labs  labs
 	flags []string // of the service
 	// listens is the address of the service's program.
 	listens string
@@ -34,7 +35,7 @@ const (
 )
 
 var obstacles = []obstacle{
-	{name: "VXLAN is blocked one way", listens: ":80", block: (*world).blockVXLAN},
+	{name: "VXLAN is blocked one way", listens: ":80", block: (*world).blockVXLAN, labs: noMesh},
 	{name: "a program listens on loopback", listens: "127.0.0.1:80", inside: fails, outside: fails},
 	{name: "a rule refuses tasks", flags: []string{"--allow-from", lab.Outside.String()}, listens: ":80", inside: fails, outside: works},
 	{name: "a program listens on another port", listens: ":" + strconv.Itoa(closedPort), inside: fails, outside: fails},
@@ -66,7 +67,8 @@ func (w *world) blockPort(ctx context.Context, a, b string) ([]route, func(conte
 
 // checkObstacle puts the round's obstacle in place, compares traces with connections, and takes it away.
 func (w *world) checkObstacle(ctx context.Context) error {
-	o := obstacles[(w.o.Seed+uint64(w.Rounds))%uint64(len(obstacles))]
+	fit := slices.DeleteFunc(slices.Clone(obstacles), func(o obstacle) bool { return !o.labs.has(w.o.Mesh) })
+	o := fit[(w.o.Seed+uint64(w.Rounds))%uint64(len(fit))]
 	w.say("  obstacle: %s", o.name)
 	name := w.model.name("svc")
 	create := slices.Concat([]string{"svc", "create", "-d", "--name", name, "--replicas", strconv.Itoa(obstacleReplicas), "--network", "default",
@@ -81,16 +83,20 @@ func (w *world) checkObstacle(ctx context.Context) error {
 	// One end of a broken way has a replica, so that the service's connections are concerned.
 	other := pick(w, slices.DeleteFunc(sorted(w.model.nodes), func(n string) bool { return n == host }))
 	var routes []route
-	for _, n := range []string{host, other} {
+	entries := []string{host, other}
+	if w.o.Mesh { // the outside reaches only the relays
+		entries = w.public()
+	}
+	for i, n := range []string{host, other} {
 		routes = append(routes,
 			route{from: n, to: name, port: 80, servers: obstacleReplicas, want: o.inside},
 			route{from: n, to: name, port: closedPort, servers: obstacleReplicas},
-			route{to: n, port: obstaclePort, servers: obstacleReplicas, want: o.outside})
+			route{to: entries[i], port: obstaclePort, servers: obstacleReplicas, want: o.outside})
 	}
 	undo := func(context.Context) error { return nil }
 	if o.block != nil {
 		var more []route
-		if more, undo, err = o.block(w, ctx, other, host); err != nil {
+		if more, undo, err = o.block(w, ctx, entries[1], entries[0]); err != nil {
 			return err
 		}
 		routes = append(routes, more...)

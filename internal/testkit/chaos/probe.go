@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/lab"
 )
 
 // Requests and questions are made by this process, from sockets in tasks'
@@ -39,7 +41,11 @@ func get(ctx context.Context, ns string, to netip.AddrPort) (host string, err er
 	defer c.Close()
 	dl, _ := ctx.Deadline()
 	_ = c.SetDeadline(dl)
-	if _, err := io.WriteString(c, "GET / HTTP/1.0\r\n\r\n"); err != nil {
+	header := ""
+	if strings.Contains(ns, "-task-") && !lab.Underlay.Contains(to.Addr()) {
+		header = "X-Secret: " + secret + "\r\n"
+	}
+	if _, err := io.WriteString(c, "GET / HTTP/1.0\r\n"+header+"\r\n"); err != nil {
 		return "", err
 	}
 	r, err := http.ReadResponse(bufio.NewReader(c), nil)
@@ -305,7 +311,6 @@ func (w *world) direct(ctx context.Context, f *findings, n, ns, task, addr strin
 
 // probeOutside asks published ports of each node from outside.
 func (w *world) probeOutside(ctx context.Context, f *findings, l lists, nodes []string, running map[string][]taskInfo) {
-	ns := w.underlay()
 	for _, s := range l.svcs {
 		var hosts []string
 		for _, t := range running[s.ID] {
@@ -316,7 +321,7 @@ func (w *world) probeOutside(ctx context.Context, f *findings, l lists, nodes []
 			for _, n := range w.lab.NodeList {
 				if slices.Contains(nodes, n.Name) {
 					what := fmt.Sprintf("port %d of %s at %s", p.Published, s.Spec.Name, n.Name)
-					f.balanced(ctx, what, ns, netip.AddrPortFrom(n.Addr, uint16(p.Published)), hosts, !s.hasCanary())
+					f.balanced(ctx, what, w.outsideOf(n), netip.AddrPortFrom(n.Addr, uint16(p.Published)), hosts, !s.hasCanary())
 				}
 			}
 		}

@@ -119,7 +119,14 @@ func (w *world) join(ctx context.Context, n, manager, role string) error {
 	if err != nil {
 		return err
 	}
-	if err := w.did(ctx, n, "", "join", "--token", strings.TrimSpace(token), "--advertise-addr", w.addr(n), w.addr(manager)); err != nil {
+	args, by := []string{"join", "--token", strings.TrimSpace(token)}, manager
+	if w.labNode(n).Site == "" {
+		args = append(args, "--advertise-addr", w.addr(n))
+	}
+	if w.labNode(manager).Site != "" { // a relay passes the request on
+		by = pick(w, slices.DeleteFunc(w.public(), func(relay string) bool { return relay == n }))
+	}
+	if err := w.did(ctx, n, "", append(args, w.addr(by))...); err != nil {
 		if info, ierr := w.info(actx, n); ierr != nil || info.Cluster == "" {
 			return err
 		}

@@ -42,6 +42,7 @@ const traceTime = 30 * time.Second
 // routes are ways to each service and single task, from and over random nodes.
 func (w *world) routes(l lists) []route {
 	node := func() string { return pick(w, sorted(w.model.nodes)) }
+	entry := func() string { return pick(w, w.public()) }
 	rs := []route{{from: node(), to: w.client(node()), port: closedPort, want: fails}}
 	for _, s := range l.svcs {
 		n := s.Spec.Replicas
@@ -50,7 +51,7 @@ func (w *world) routes(l lists) []route {
 			rs = append(rs, route{from: node(), to: vip.Addrs[0], port: pick(w, []int{80, 80, closedPort}), servers: n})
 		}
 		for _, p := range s.Ports {
-			rs = append(rs, route{to: node(), port: p.Published, servers: n}, route{from: node(), to: node(), port: p.Published, servers: n})
+			rs = append(rs, route{to: entry(), port: p.Published, servers: n}, route{from: node(), to: entry(), port: p.Published, servers: n})
 		}
 	}
 	for _, name := range sorted(w.model.tasks) {

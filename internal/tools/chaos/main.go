@@ -32,6 +32,7 @@ func main() {
 	faults := flag.String("faults", "", "only these, with commas: "+strings.Join(names, ", "))
 	leader := flag.String("leader", "", "instead of random steps, give the leader these faults in turn, with commas")
 	dataPath := flag.String("data-path", "", "VIP data path: ipvs, nft or auto")
+	mesh := flag.Bool("mesh", false, "use a cluster with the mesh, and put three nodes behind NATs")
 	keep := flag.Bool("keep", false, "leave the lab when something was found")
 	flag.Parse()
 	if *seed == 0 {
@@ -46,7 +47,7 @@ func main() {
 		fmt.Printf("left out: fault %s: %s\n", name, why)
 	}
 	o := chaos.Options{Seed: *seed, Duration: time.Duration(*minutes * float64(time.Minute)), Rounds: *rounds, Nodes: *nodes, Bin: dir,
-		Name: fmt.Sprintf("chaos%d", os.Getpid()%1_000_000), DataPath: *dataPath, Keep: *keep, Out: os.Stdout}
+		Name: fmt.Sprintf("chaos%d", os.Getpid()%1_000_000), DataPath: *dataPath, Mesh: *mesh, Keep: *keep, Out: os.Stdout}
 	if *faults != "" {
 		o.Faults = strings.Split(*faults, ",")
 	}
@@ -66,8 +67,18 @@ func main() {
 	}
 	if err != nil || len(r.Problems) > 0 {
 		again := fmt.Sprintf("make chaos SEED=%d MINUTES=%g", *seed, *minutes)
+		var more []string
+		if *mesh {
+			more = append(more, "-mesh")
+		}
+		if *faults != "" {
+			more = append(more, "-faults", *faults)
+		}
 		if *leader != "" {
-			again += fmt.Sprintf(" CHAOS='-leader %s'", *leader)
+			more = append(more, "-leader", *leader)
+		}
+		if more != nil {
+			again += fmt.Sprintf(" CHAOS='%s'", strings.Join(more, " "))
 		}
 		fmt.Println("again:", again)
 		cancel()
