@@ -7,11 +7,15 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/conn"
@@ -23,6 +27,12 @@ import (
 	"github.com/shoalnet/shoal/internal/reserved"
 )
 
+const (
+	// A device is calm if it passes at most calmPackets in the time calmEvery.
+	calmEvery   = 5 * time.Second
+	calmPackets = 10_000
+)
+
 // userspace is wireguard-go on a TUN device. The device outlasts the process, so the node keeps its address.
 type userspace struct {
 	c       *carrier
@@ -30,6 +40,7 @@ type userspace struct {
 	nodes   map[mesh.Key]mesh.Node // that the device has
 	batches sync.Pool
 	linked  chan arrival
+	packets atomic.Int64 // that WireGuard has sent or received, since run has looked
 }
 
 // arrival is a packet that has come by TCP.
@@ -64,9 +75,24 @@ func openUserspace(c *carrier, mtu int) (*userspace, error) {
 	return u, u.device.Up()
 }
 
+// run returns WireGuard's spare buffers to the system when a stream has ended. Each packet in its queues takes 64 KiB,
+// and its pools would keep these for minutes.
 func (u *userspace) run(context.Context) error {
-	<-u.device.Wait()
-	return errDeviceGone
+	ticker := time.NewTicker(calmEvery)
+	defer ticker.Stop()
+	for wasBusy := false; ; {
+		select {
+		case <-u.device.Wait():
+			return errDeviceGone
+		case <-ticker.C:
+		}
+		busy := u.packets.Swap(0) > calmPackets
+		if wasBusy && !busy {
+			runtime.GC() // a sync.Pool keeps its objects through one collection
+			debug.FreeOSMemory()
+		}
+		wasBusy = busy
+	}
 }
 
 func (u *userspace) setNodes(nodes []mesh.Node) error {
@@ -180,7 +206,10 @@ func (b *bind) Close() (err error) {
 func (b *bind) receiver(s *udp.Socket) conn.ReceiveFunc {
 	engine, out := b.u.c.engine, b.u.c.newBatch()
 	return func(bufs [][]byte, sizes []int, from []conn.Endpoint) (n int, _ error) {
-		defer out.flush()
+		defer func() {
+			out.flush()
+			b.u.packets.Add(int64(n))
+		}()
 		for n < len(bufs) {
 			packet, flow, err := s.Next(n == 0 && out.count == 0)
 			if err != nil || packet == nil {
@@ -206,11 +235,13 @@ func (b *bind) receiveLinks(bufs [][]byte, sizes []int, from []conn.Endpoint) (n
 			return 0, net.ErrClosed
 		}
 	}
+	b.u.packets.Add(int64(n))
 	return n, nil
 }
 
 func (b *bind) Send(packets [][]byte, to conn.Endpoint) error {
 	number, _ := to.(endpoint)
+	b.u.packets.Add(int64(len(packets)))
 	out := b.u.batches.Get().(*batch)
 	b.u.c.engine.Send(out, int(number), packets...)
 	out.flush()
@@ -224,7 +255,9 @@ func (*bind) ParseEndpoint(s string) (conn.Endpoint, error) {
 }
 
 func (*bind) SetMark(uint32) error { return nil }
-func (*bind) BatchSize() int       { return conn.IdealBatchSize }
+
+// BatchSize is what one system call returns at most. Each receiver holds so many buffers of 64 KiB.
+func (*bind) BatchSize() int { return udp.MaxSegments }
 
 // endpoint implements conn.Endpoint. It is a node's number; 0: unknown.
 type endpoint uint16
