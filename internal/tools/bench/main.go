@@ -14,6 +14,7 @@
 //	go run ./internal/tools/bench -failover
 //	go run ./internal/tools/bench -multicast
 //	go run ./internal/tools/bench -routes
+//	go run ./internal/tools/bench -mesh traffic,pairs,idle,cluster
 //	vm/run --steady -- bin/bench -instructions -data-path auto
 //
 // It prints Markdown. 'make bench' puts it into docs/PERFORMANCE.md, whose text is in
@@ -35,6 +36,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	meshprocess "github.com/shoalnet/shoal/internal/mesh/process"
 )
 
 type bench struct {
@@ -45,6 +48,9 @@ type bench struct {
 }
 
 func main() {
+	if handled, code := meshprocess.Dispatch(os.Args); handled {
+		os.Exit(code)
+	}
 	b := &bench{lab: "bench"}
 	flag.StringVar(&b.lab, "lab", b.lab, "name of the lab")
 	flag.StringVar(&b.bin, "bin", "bin", "directory of shoal and whoami")
@@ -64,6 +70,8 @@ func main() {
 	onlyMulticast := flag.Bool("multicast", false, "measure multicast alone, beside a plain bridge")
 	onlyRoutes := flag.Bool("routes", false, "measure the proxy of routes alone, beside Traefik, Caddy and HAProxy")
 	onlyInstructions := flag.Bool("instructions", false, "count the instructions of virtual IPs and ports, beside a Swarm's; in 'vm/run --steady'")
+	meshParts := flag.String("mesh", "", "measure these parts of the mesh, beside BIN/bench-wireguard-go: traffic,pairs,idle,cluster")
+	launch := flag.String("launch-mesh", "", "for -mesh: start the mesh's process with its socket in this directory")
 	// The two ends of -names, each a process of its own.
 	serve := flag.String("serve", "", "serve the table of names at this address")
 	ask := flag.String("ask", "", "ask the server at this address")
@@ -82,6 +90,10 @@ func main() {
 		if res, err = askNames(*ask, *prefix, *rate, b.seconds); err == nil {
 			err = json.NewEncoder(os.Stdout).Encode(res)
 		}
+	case *launch != "":
+		err = launchMesh(*launch)
+	case *meshParts != "":
+		err = b.mesh(strings.Split(*meshParts, ","))
 	case *overlay != "":
 		err = b.overlay(strings.Split(*overlay, ","))
 	case *onlyInstructions:
