@@ -29,8 +29,10 @@ import (
 
 const (
 	// A device is calm if it passes at most calmPackets in the time calmEvery.
-	calmEvery   = 5 * time.Second
-	calmPackets = 10_000
+	calmEvery   = 2 * time.Second
+	calmPackets = 4000
+	// keepFor is how long a calm device keeps its buffers, so that bursts don't each pay for new ones.
+	keepFor = 20 * time.Second
 )
 
 // userspace is wireguard-go on a TUN device. The device outlasts the process, so the node keeps its address.
@@ -80,18 +82,20 @@ func openUserspace(c *carrier, mtu int) (*userspace, error) {
 func (u *userspace) run(context.Context) error {
 	ticker := time.NewTicker(calmEvery)
 	defer ticker.Stop()
-	for wasBusy := false; ; {
+	var busy time.Time // zero: not since the last collection
+	for {
 		select {
 		case <-u.device.Wait():
 			return errDeviceGone
 		case <-ticker.C:
 		}
-		busy := u.packets.Swap(0) > calmPackets
-		if wasBusy && !busy {
+		if u.packets.Swap(0) > calmPackets {
+			busy = time.Now()
+		} else if !busy.IsZero() && time.Since(busy) >= keepFor {
+			busy = time.Time{}
 			runtime.GC() // a sync.Pool keeps its objects through one collection
 			debug.FreeOSMemory()
 		}
-		wasBusy = busy
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	meshprocess "github.com/shoalnet/shoal/internal/mesh/process"
 	"github.com/shoalnet/shoal/internal/reserved"
@@ -26,6 +27,9 @@ const tunnelCPU = "CPU of the tunnels, s/GB"
 
 // streamSize is the MiB of one sample.
 const streamSize = 100
+
+// returnTime is longer than the mesh keeps its buffers after a stream.
+const returnTime = 23 * time.Second
 
 // mesh measures some parts of the mesh beside plain tunnels of wireguard-go.
 func (b *bench) mesh(parts []string) error {
@@ -131,8 +135,8 @@ func (b *bench) meshTraffic(ctx context.Context) (err error) {
 	}
 	fmt.Println(got.table("between nodes", nodes, oneStream, tunnelCPU, usualDelay))
 	fmt.Println(got.table("on an overlay", tasks, oneStream, tunnelCPU, usualDelay))
-	sleep.For(ctx, idleAfter)
-	fmt.Printf("| the largest process, MB | resident at its peak | own memory, %.0f s after the last stream |\n|---|---|---|\n", idleAfter.Seconds())
+	sleep.For(ctx, returnTime)
+	fmt.Printf("| the largest process, MB | resident at its peak | own memory, %.0f s after the last stream |\n|---|---|---|\n", returnTime.Seconds())
 	row := func(name string, pids []int) {
 		fmt.Printf("| %s | %.0f | %.0f |\n", name, mostMemory(pids, "VmHWM"), mostMemory(pids, "RssAnon"))
 	}
