@@ -133,6 +133,7 @@ declare -A topics=(
   [routes]='canary proxy routecerts routeorders'
   [door]='door'
   [mesh]='distance mesh meshguest'
+  [nat]='meshchaos'
 )
 
 # topic_of FILE prints the topic of a file of integration.

@@ -290,6 +290,16 @@ func TestHandshakes(t *testing.T) {
 		want("a lost response", a, response)
 		want("an initiation that has its response", b)
 
+		initiation = handshakePacket(wgInitiation, 5, 0)
+		a.running().Send(a, b.number, initiation, initiation)
+		time.Sleep(time.Second)
+		w.change(func() {
+			if len(b.shakes) != 1 {
+				w.Errorf("WireGuard got %d copies of an initiation", len(b.shakes))
+			}
+			b.shakes = nil
+		})
+
 		initiation = handshakePacket(wgInitiation, 3, 0)
 		a.running().Send(a, b.number, initiation)
 		b.running().Send(b, a.number, handshakePacket(wgInitiation, 4, 0))

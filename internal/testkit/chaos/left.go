@@ -90,7 +90,8 @@ func (w *world) removeAll(ctx context.Context) error {
 			return err
 		}
 		for line := range strings.Lines(out.String()) { // WireGuard's devices stay as long as the node is in the cluster
-			if dev, _, _ := strings.Cut(line, " "); strings.HasPrefix(dev, "sh") && !strings.HasPrefix(dev, reserved.DevWireGuard) {
+			if dev, _, _ := strings.Cut(line, " "); strings.HasPrefix(dev, "sh") && !strings.HasPrefix(dev, reserved.DevWireGuard) &&
+				(dev != reserved.DevMesh || !w.o.Mesh) {
 				errs = append(errs, fmt.Errorf("%s has a device %s", n.Name, dev))
 			}
 		}
