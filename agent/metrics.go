@@ -24,6 +24,7 @@ func (m *member) collectors() []metrics.Collector {
 		m.renewal.Collect,
 		m.claims.Collect,
 		m.addresses.Collect,
+		m.mesh.Collect,
 		disk.Faults(m.diskFaults).Collect,
 	}
 }

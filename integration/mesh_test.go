@@ -2,6 +2,7 @@ package integration
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
 	"path/filepath"
@@ -130,6 +131,12 @@ func TestMesh(t *testing.T) {
 			t.Errorf("%s doesn't show the way:\n%s", line, out)
 		}
 	}
+	s.eventually(slow(10*time.Second), func() error {
+		if out := s.ok("node4", "curl -s --unix-socket %s http://node/metrics", s.NodeList[3].Socket); !strings.Contains(out, `shoal_mesh_ways{kind="relay"} 2`) {
+			return errors.New("the metrics of node4 don't count its two relayed ways")
+		}
+		return nil
+	})
 	if l := s.outsideLoad("-n", "3", "http://"+s.addrOf("node1")+":8080/"); l.Failed > 0 || l.Clients[lab.Outside.String()] != 3 {
 		t.Errorf("the port at the server: %+v", l)
 	}
@@ -371,6 +378,33 @@ func TestMeshAtSecondAddress(t *testing.T) {
 	s.awaitWay("node1", "node2", "node1", "direct", "")
 	s.ok("node2", "shoal net inspect own")
 	s.awaitHealthy()
+}
+
+// TestLargeMesh follows the rules of large clusters. A route at the server leads home, where a node dies.
+func TestLargeMesh(t *testing.T) {
+	long(t)
+	s := own(t, "meshlg", lab.Options{Nodes: 6, Managers: 1, Mesh: true, AgentEnv: []string{"SHOAL_LARGE_ABOVE=3"}, Sites: []lab.Site{
+		{Name: "home", Nodes: []string{"node2", "node3", "node4"}}, {Name: "office", Nodes: []string{"node5", "node6"}, NAT: lab.NATRandom},
+	}})
+	for _, n := range []string{"node2", "node3"} {
+		s.ok("node1", "shoal node update --label-add web=yes %s", n)
+	}
+	s.ok("node1", "shoal net create app")
+	s.whoami("web", 2, "--network app --constraint node.labels.web==yes --replicas-max-per-node 1")
+	s.ok("node1", "shoal run -d --name c --node node4 --network app -- sleep 1d")
+	s.fair("from the office", s.parseLoad(s.ok("node1", "shoal run --rm --node node5 --network app -- %s/load -n 10 http://web/", bin)), 2)
+	s.eventually(slow(40*time.Second), func() error {
+		if n := s.meshNodes("node1")[5]; len(n.Ways) != 1 {
+			return fmt.Errorf("a node without tasks has the ways %+v", n.Ways)
+		}
+		return nil
+	})
+	s.ok("node1", "shoal svc update --route-add http://shop.example.com:80 web")
+	if l := s.outsideLoad("-n", "4", "-host", "shop.example.com", "http://"+s.addrOf("node1")+"/"); l.Failed > 0 {
+		t.Errorf("the route at the server: %+v", l)
+	}
+	s.askerIn("node4", "c", "http://"+s.ok("node1", "shoal exec c dig +short web")).survives("a near node dies", time.Second,
+		func() error { return s.Kill(t.Context(), "node3") }, func() {})
 }
 
 func TestMeshOverIPv6(t *testing.T) {

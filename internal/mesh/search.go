@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/shoalnet/shoal/spec"
 )
 
 const (
@@ -108,11 +110,27 @@ func (e *Engine) tryAddrs(p *pair, addrs []netip.AddrPort, now time.Time) {
 		if e.isOwn(a.Addr()) && a.Port() == e.self.Port {
 			continue // another site has the same private range
 		}
+		if !spec.PublicAddr(a.Addr()) && !p.node.Relay && e.isPublic(a.Addr().Is4()) {
+			continue // a hoster would take such packets for a scan
+		}
 		if w := p.way(wayKey{addr: a}); (w != p.current || w.failed) && (w.asked.IsZero() || now.Sub(w.asked) >= pingGap) {
 			w.waiting = false
 			e.ping(p, w, 0, now)
 		}
 	}
+}
+
+// isPublic reports whether this machine has addresses of an IP version, and only public ones.
+func (e *Engine) isPublic(v4 bool) (public bool) {
+	for _, own := range e.own {
+		if own.Addr().Is4() == v4 {
+			if !spec.PublicAddr(own.Addr()) {
+				return false
+			}
+			public = true
+		}
+	}
+	return public
 }
 
 // hearCall opens this node's NAT to a caller. Its own pings follow when the caller has had time to open the other NAT.
@@ -121,7 +139,7 @@ func (e *Engine) hearCall(p *pair, addrs []netip.AddrPort, rtt time.Duration, no
 		return // the same call by another relay
 	}
 	for _, a := range addrs {
-		if head, body := e.seal(p, note{}, 0); body != nil && !e.isOwn(a.Addr()) {
+		if head, body := e.seal(p, note{}, 0); body != nil && !e.isOwn(a.Addr()) && !e.isPublic(a.Addr().Is4()) {
 			e.machine.Knock(a, append(head, body...))
 		}
 	}

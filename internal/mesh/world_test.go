@@ -209,6 +209,9 @@ func (h *host) send(to netip.AddrPort, packet []byte, far bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if h.packets++; to.Addr().IsPrivate() {
+		if !s.nat {
+			w.Errorf("server %d sends to %s", h.number, to)
+		}
 		if other := w.at(s, to); other != nil && !s.apart {
 			time.AfterFunc(100*time.Microsecond, func() { other.receive(packet, Place{Addr: from, Local: to.Addr()}) })
 		}

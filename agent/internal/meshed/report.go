@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/cause"
@@ -105,6 +106,22 @@ func (n *Node) Report(req *shoalv1.ReportRequest) {
 	}
 	_, fault, waits := n.state()
 	req.Mesh, req.Ways, req.MeshWaits = api.MeshNode(n.Describe()), n.ways(most), cmp.Or(fault, waits)
+}
+
+var descWays = metrics.Desc("mesh_ways", "Running nodes that this one exchanges packets with in the mesh, by the kind of way.", "kind")
+
+// Collect counts the node's ways.
+func (n *Node) Collect(out metrics.Sink) {
+	if !n.on() {
+		return
+	}
+	counts := map[string]int{}
+	for _, w := range n.ways(spec.MaxNodes) {
+		counts[w.GetKind()]++
+	}
+	for _, kind := range kinds {
+		out.Gauge(descWays, float64(counts[kind]), kind)
+	}
 }
 
 // Text describes how the node takes part in the mesh. It is empty in a cluster without one.
