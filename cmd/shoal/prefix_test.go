@@ -39,7 +39,7 @@ var prefixLines = map[string][]string{
 		"start REF", "stop REF", "restart REF", "kill REF", "rm -f REF", "rename REF other", "exec REF true", "attach REF",
 		"cp - REF:/", "net connect thing REF", "net disconnect thing REF",
 	},
-	"network": {"net rm REF", "net connect REF thing", "net disconnect REF thing"},
+	"network": {"net rm REF", "net update -d --opt encrypted REF", "net connect REF thing", "net disconnect REF thing"},
 	"address": {"address update -d --label-add a=b REF", "address move -d REF thing", "address rm REF"},
 	"secret":  {"secret update --label-add a=b REF", "secret rm REF"},
 	"config":  {"config update --label-add a=b REF", "config rm REF"},

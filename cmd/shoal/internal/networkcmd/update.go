@@ -31,6 +31,9 @@ Until a node sends that way, --opt encrypted=false cancels the change.`,
 			if err != nil {
 				return cli.UsageError(cmd, err)
 			}
+			if _, _, err := c.Networks(cmd.Context(), args[0]); err != nil { // names the network if args[0] begins its ID
+				return err
+			}
 			id, err := c.API().EncryptNetwork(cmd.Context(), args[0], !on)
 			if err != nil {
 				return err
