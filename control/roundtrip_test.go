@@ -28,7 +28,7 @@ func TestAssignmentIsWhole(t *testing.T) {
 					"shoal.v1.Task.faults", "shoal.v1.Task.revision", "shoal.v1.Service.revision", "shoal.v1.Service.running", "shoal.v1.Service.stale", "shoal.v1.Service.behind", "shoal.v1.Service.faults", "shoal.v1.Service.desired", "shoal.v1.Service.completed", "shoal.v1.Service.to_complete",
 					"shoal.v1.CanaryCounts.waiting", // only in what nodes report
 					"shoal.v1.Task.canary", "shoal.v1.Canary.desired", "shoal.v1.Canary.running", "shoal.v1.Address.status",
-					"shoal.v1.NodeInfo.leader", "shoal.v1.NodeInfo.unreached", "shoal.v1.NodeInfo.voter":
+					"shoal.v1.NodeInfo.leader", "shoal.v1.NodeInfo.unreached", "shoal.v1.NodeInfo.ways", "shoal.v1.NodeInfo.voter":
 				default:
 					t.Errorf("%s is not set", f.FullName())
 				}
