@@ -27,9 +27,12 @@ const lanFlags = "--subnet 172.30.0.0/24 --gateway 172.30.0.254 --subnet fd00:17
 func (s office) ip(netns, line string, args ...any) string {
 	s.Helper()
 	line = fmt.Sprintf(line, args...)
-	out, err := exec.CommandContext(s.Context(), "ip", strings.Fields("-n "+netns+" "+line)...).CombinedOutput()
+	cmd := exec.CommandContext(s.Context(), "ip", strings.Fields("-n "+netns+" "+line)...)
+	var said strings.Builder // ip complains there of namespaces that other tests are removing
+	cmd.Stderr = &said
+	out, err := cmd.Output()
 	if err != nil {
-		s.Fatalf("ip -n %s %s: %v: %s", netns, line, err, out)
+		s.Fatalf("ip -n %s %s: %v: %s%s", netns, line, err, out, &said)
 	}
 	return string(out)
 }
