@@ -243,6 +243,36 @@ func TestIntoTheMesh(t *testing.T) {
 	}
 }
 
+// TestIntoTheMeshBehindNATs moves two managers that advertise the addresses of NATs, and a worker, under requests.
+func TestIntoTheMeshBehindNATs(t *testing.T) {
+	long(t)
+	s := own(t, "tomeshnat", lab.Options{Nodes: 3, NoInit: true})
+	private := s.behindNAT("node1")
+	s.behindNAT("node3")
+	s.ok("node1", "shoal init --advertise-addr %s", s.addrOf("node1"))
+	s.ok("node2", "shoal join --token %s %s", s.ok("node1", "shoal token show -q worker"), s.addrOf("node1"))
+	s.ok("node3", "shoal join --token %s --advertise-addr %s %s", s.ok("node1", "shoal token show -q manager"), s.addrOf("node3"), s.addrOf("node1"))
+	s.ok("node1", "shoal net create app")
+	s.whoami("web", 3, "--network app -p 8080:80")
+	s.ok("node1", "shoal run -d --name c --node node1 --network app -- sleep 1d")
+	tasks := s.ok("node1", "shoal svc ps -q web")
+	stop := s.startLoad(ipvsRoute{name: "port", client: s.outsideNetns(), url: "http://" + s.addrOf("node2") + ":8080/"},
+		"-rate", "20", "-timeout", "20s")
+	s.ok("node1", "shoal cluster update --mesh")
+	s.awaitHealthy()
+	if l := s.parseLoad(stop()); l.Failed > 0 {
+		t.Errorf("requests during the move: %+v", l)
+	}
+	if now := s.ok("node1", "shoal svc ps -q web"); now != tasks {
+		t.Errorf("the replicas were %s, and are %s", tasks, now)
+	}
+	for _, at := range []string{private, "240.85.0.1", "240.85.0.2"} {
+		if r := s.on("node1", "shoal", "exec", "c", "curl", "-skm3", "https://"+at+":2377/"); r.code == 0 {
+			t.Errorf("a task reaches the agent at %s: %s", at, r.out)
+		}
+	}
+}
+
 func (s site) awaitHealthyOn(nodes ...string) {
 	s.Helper()
 	for _, n := range nodes {
