@@ -23,9 +23,12 @@ func TestMeshInKernel(t *testing.T) {
 	if err := errors.Join(s.KillAgent("node3"), s.Start(t.Context(), "node3")); err != nil {
 		t.Fatal(err)
 	}
-	if out := s.ok("node3", "shoal info"); !strings.Contains(out, "wireguard-go") {
-		t.Fatalf("info: %s", out)
-	}
+	s.eventually(slow(20*time.Second), func() error {
+		if out := s.ok("node3", "shoal info"); !strings.Contains(out, "wireguard-go") {
+			return fmt.Errorf("info: %s", out)
+		}
+		return nil
+	})
 	plain, vxlan, _ := s.tap("Host: web", true)
 	if out := s.ok("node2", "shoal info"); !strings.Contains(out, "WireGuard of the kernel") {
 		t.Fatalf("info: %s", out)
@@ -55,10 +58,10 @@ func TestMeshInKernel(t *testing.T) {
 	s.ok("node1", "sh -c 'kill -STOP %[1]d %[2]d; ping -c 1 -W 5 -M do -s 1384 240.85.0.2; r=$?; kill -CONT %[1]d %[2]d; exit $r'",
 		s.meshPIDs("node1")[0], s.meshPIDs("node2")[0])
 
-	if _, err := s.ReaddressSite(t.Context(), "home"); err != nil {
-		t.Fatal(err)
-	}
-	line.echo(8000)
+	asker{s, s.outsideNetns(), "http://" + s.addrOf("node1") + ":8080/"}.survives("another address at home", repairTime, func() error {
+		_, err := s.ReaddressSite(t.Context(), "home")
+		return err
+	}, func() { line.echo(8000) })
 	shortcut()
 	if err := s.ChangeSite(t.Context(), "office", func(x *lab.Site) { x.NoUDP = true }); err != nil {
 		t.Fatal(err)

@@ -61,6 +61,25 @@ func TestBestWay(t *testing.T) {
 	}
 }
 
+// TestSecondNodeOfASite: its NAT gives it another port, which isn't why a way is relayed.
+func TestSecondNodeOfASite(t *testing.T) {
+	for relays, why := range map[int]Reason{1: NewPortsSomewhere, 2: NewPortsThere} {
+		simulate(t, func(w *world) {
+			for range relays {
+				w.server()
+			}
+			home, other := w.add(site{nat: true}, 2), w.home(site{random: true})
+			w.start()
+			home[1].off()
+			w.change(func() { home[1].site.flows = nil })
+			time.Sleep(2 * homePing) // the first node has the port
+			home[1].on(w.nodes())
+			w.talk(home[1], other, 5*time.Second)
+			w.wantWay(home[1], other, Relayed, why)
+		})
+	}
+}
+
 // TestRepair breaks the way of a pair in each manner, with every kind of NAT at one end.
 func TestRepair(t *testing.T) {
 	faults := map[string]func(w *world, a, b *host){

@@ -19,6 +19,7 @@ const (
 	SameNAT
 	NewPortsHere
 	NewPortsThere
+	NewPortsSomewhere
 	NoAnswer
 	NoRelay
 )
@@ -92,6 +93,8 @@ func (e *Engine) describe(p *pair, now time.Time) Way {
 		out.Why = NoUDPThere
 	case e.shareNAT(p, now):
 		out.Why = SameNAT
+	case (own|p.traits)&newPorts == 0 && own&p.traits&otherPort != 0:
+		out.Why = NewPortsSomewhere // one relay can't tell which
 	case own&newPorts != 0, own&otherPort != 0 && p.traits&newPorts == 0:
 		out.Why = NewPortsHere
 	case p.traits&(newPorts|otherPort) != 0:

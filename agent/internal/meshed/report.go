@@ -35,10 +35,16 @@ func why(r mesh.Reason, here, there string) string {
 		return ""
 	case mesh.Searching:
 		return "still looking for a direct way"
-	case mesh.NoUDPHere, mesh.NoUDPThere:
-		return "UDP is blocked at " + map[bool]string{true: here, false: there}[r == mesh.NoUDPHere]
-	case mesh.NewPortsHere, mesh.NewPortsThere:
-		return "the NAT of " + map[bool]string{true: here, false: there}[r == mesh.NewPortsHere] + " changes ports"
+	case mesh.NoUDPHere:
+		return "UDP is blocked at " + here
+	case mesh.NoUDPThere:
+		return "UDP is blocked at " + there
+	case mesh.NewPortsHere:
+		return "the NAT of " + here + " changes ports"
+	case mesh.NewPortsThere:
+		return "the NAT of " + there + " changes ports"
+	case mesh.NewPortsSomewhere:
+		return "the NAT of " + here + " or of " + there + " changes ports"
 	case mesh.SameNAT:
 		return "they share a NAT without hairpin, and their LAN doesn't connect them"
 	case mesh.NoRelay:

@@ -17,8 +17,9 @@ import (
 
 const (
 	bufferSize = 7 << 20 // bytes in each direction, as wireguard-go has
-	// MaxBatch and MaxSegments are the kernel's limits of one call: bytes, and packets.
-	MaxBatch    = 65000
+	// MaxBatch is the kernel's limit of one call, in bytes.
+	MaxBatch = 65000
+	// MaxSegments is its limit in packets.
 	MaxSegments = 64
 )
 
