@@ -418,7 +418,8 @@ func TestConverted(t *testing.T) {
 	if err := ms[0].d.endProcesses(); err != nil {
 		t.Fatal(err)
 	}
-	if f.missing(there) == 0 && f.missing(there) == 0 {
+	f.missing(there) // the stream sends meanwhile
+	if f.missing(there) == 0 {
 		t.Error("packets arrive without WireGuard")
 	}
 	f.settle()
