@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -394,6 +395,34 @@ func TestRelayMoves(t *testing.T) {
 	s.awaitHealthyOn("node1", "node3")
 }
 
+// TestOnlyRelayMovesWithItsName: a node that has joined at a host name follows that name.
+func TestOnlyRelayMovesWithItsName(t *testing.T) {
+	long(t)
+	s := own(t, "meshname", lab.Options{Nodes: 2, NoInit: true, Sites: []lab.Site{{Name: "home", Nodes: []string{"node2"}}}})
+	hosts, agent := filepath.Join(t.TempDir(), "hosts"), filepath.Join(t.TempDir(), "shoal")
+	name := func(addr string) error { return os.WriteFile(hosts, []byte(addr+" server.example.com\n"), 0o644) }
+	script := fmt.Sprintf(`#!/bin/sh
+exec unshare -m --propagation slave sh -c 'mount --bind %s /etc/hosts && exec "$0" "$@"' %s "$@"`, hosts, s.Binary)
+	binary := s.Binary
+	s.Binary = agent
+	err := errors.Join(name(s.addrOf("node1")), os.WriteFile(agent, []byte(script), 0o755), s.KillAgent("node2"), s.Start(t.Context(), "node2"))
+	if s.Binary = binary; err != nil {
+		t.Fatal(err)
+	}
+	s.ok("node1", "shoal init --mesh --advertise-addr %s", s.addrOf("node1"))
+	s.ok("node2", "shoal join --token %s server.example.com", s.ok("node1", "shoal token show -q worker"))
+	s.awaitWay("node1", "node2", "node1", "direct", "")
+
+	const moved = "172.30.0.101"
+	if err := errors.Join(s.Readdress("node1", netip.MustParseAddr(moved)), name(moved)); err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	s.ok("node2", "ping -c 1 -w %.0f 240.85.0.1", slow(30*time.Second).Seconds())
+	t.Logf("the server answers after %s", time.Since(began))
+	s.awaitHealthy()
+}
+
 // TestMeshAtSecondAddress: a server answers from the address that it advertises, which isn't that of its route. Its node
 // had containers of its own before.
 func TestMeshAtSecondAddress(t *testing.T) {
@@ -435,6 +464,16 @@ func TestLargeMesh(t *testing.T) {
 	}
 	s.askerIn("node4", "c", "http://"+s.ok("node1", "shoal exec c dig +short web")).survives("a near node dies", time.Second,
 		func() error { return s.Kill(t.Context(), "node3") }, func() {})
+}
+
+// TestMeshThroughPlainNATs has two routers on one link that only masquerade. A packet that reaches one too early takes the port.
+func TestMeshThroughPlainNATs(t *testing.T) {
+	long(t)
+	s := own(t, "meshpl", lab.Options{Nodes: 3, Managers: 1, Mesh: true, Sites: []lab.Site{
+		{Name: "home", Nodes: []string{"node2"}, NAT: lab.NATPlain}, {Name: "office", Nodes: []string{"node3"}, NAT: lab.NATPlain},
+	}})
+	s.awaitWay("node1", "node2", "node3", "direct", "")
+	s.awaitWay("node1", "node3", "node2", "direct", "")
 }
 
 func TestMeshOverIPv6(t *testing.T) {

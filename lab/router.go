@@ -174,10 +174,12 @@ func (r *Router) rules() string {
 		// The bridges see fragments before conntrack joins them, and after the router has made them.
 		frames = "ip frag-off & 0x3fff != 0 drop\n"
 	}
-	if r.NAT != NATOpen {
+	if r.NAT == NATKeep || r.NAT == NATRandom {
 		// A packet that is dropped here gets no conntrack entry, which would take the port from a node.
 		input = fmt.Sprintf("iifname %q ct state != { established, related } drop\niifname %q ip daddr %s drop\n", wan, bridge, Underlay)
 		forward += fmt.Sprintf("ct state invalid drop\niifname %q ct state != { established, related } drop\n", wan)
+	}
+	if r.NAT != NATOpen {
 		nat = fmt.Sprintf("oifname %q masquerade", wan)
 		if r.NAT == NATRandom {
 			nat += " fully-random"

@@ -15,6 +15,8 @@ const (
 	// NATKeep keeps source ports where it can, and lets in only replies from the address and port
 	// that a node has sent to. Other packets leave no trace, as in a home router.
 	NATKeep = "keep"
+	// NATPlain is NATKeep without a firewall, as on a host of virtual machines. An unasked packet takes its port for 30 s.
+	NATPlain = "plain"
 	// NATRandom gives each flow a random source port.
 	NATRandom = "random"
 	// NATOpen is no NAT: the underlay has a route to the site's range.
@@ -109,8 +111,8 @@ func (l *Lab) checkNewSite(s Site, o Options) error {
 	switch {
 	case !nameRE.MatchString(s.Name):
 		return fmt.Errorf("site name %q: use a letter, then up to 15 letters and digits, all small", s.Name)
-	case !slices.Contains([]string{NATKeep, NATRandom, NATOpen}, s.NAT):
-		return fmt.Errorf("site %s: NAT %q: use %s, %s or %s", s.Name, s.NAT, NATKeep, NATRandom, NATOpen)
+	case !slices.Contains([]string{NATKeep, NATPlain, NATRandom, NATOpen}, s.NAT):
+		return fmt.Errorf("site %s: NAT %q: use %s, %s, %s or %s", s.Name, s.NAT, NATKeep, NATPlain, NATRandom, NATOpen)
 	case len(s.Nodes) == 0 || len(s.Nodes) > maxSiteNodes:
 		return fmt.Errorf("site %s has %d nodes: give it 1 to %d", s.Name, len(s.Nodes), maxSiteNodes)
 	case !s.Range.Addr().Is4() || s.Range.Overlaps(Underlay):

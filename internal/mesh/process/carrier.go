@@ -20,7 +20,6 @@ import (
 const (
 	// repairEvery is the time between two looks at the kernel.
 	repairEvery = time.Second
-	knockTTL    = 2
 	discardPort = 9
 )
 
@@ -139,13 +138,20 @@ func allowed(n mesh.Node) []netip.Addr {
 	return append([]netip.Addr{spec.MeshAddr(n.Number)}, n.Former...)
 }
 
-func (c *carrier) sendUDP(to udp.Flow, packets []byte, size, ttl int) {
-	s := c.sockets[0]
-	if to.Remote.Addr().Is6() {
-		s = c.sockets[1]
+// socketFor returns nil if no socket can send to an address.
+func (c *carrier) socketFor(to netip.AddrPort) *udp.Socket {
+	switch {
+	case !to.IsValid():
+		return nil
+	case to.Addr().Is6():
+		return c.sockets[1]
 	}
-	if s != nil && to.Remote.IsValid() {
-		s.Send(to, packets, size, ttl)
+	return c.sockets[0]
+}
+
+func (c *carrier) sendUDP(to udp.Flow, packets []byte, size int) {
+	if s := c.socketFor(to.Remote); s != nil {
+		s.Send(to, packets, size)
 	}
 }
 
@@ -155,12 +161,14 @@ func (c *carrier) Send(to mesh.Place, head, body []byte) {
 		l.send(head, body)
 		return
 	}
-	c.sendUDP(udp.Flow{Remote: to.Addr, Local: to.Local}, slices.Concat(head, body), len(head)+len(body), 0)
+	c.sendUDP(udp.Flow{Remote: to.Addr, Local: to.Local}, slices.Concat(head, body), len(head)+len(body))
 }
 
 // Knock implements mesh.Machine.
 func (c *carrier) Knock(to netip.AddrPort, packet []byte) {
-	c.sendUDP(udp.Flow{Remote: to}, packet, len(packet), knockTTL)
+	if s := c.socketFor(to); s != nil {
+		s.Knock(to, packet)
+	}
 }
 
 // Dial implements mesh.Machine.
@@ -170,7 +178,7 @@ func (c *carrier) Dial(ctx context.Context, to netip.AddrPort) (mesh.Link, error
 
 // Greet implements mesh.Machine.
 func (c *carrier) Greet(number int) {
-	c.sendUDP(udp.Flow{Remote: netip.AddrPortFrom(spec.MeshAddr(number), discardPort)}, []byte{0}, 1, 0)
+	c.sendUDP(udp.Flow{Remote: netip.AddrPortFrom(spec.MeshAddr(number), discardPort)}, []byte{0}, 1)
 }
 
 // Changed implements mesh.Machine.
@@ -206,7 +214,7 @@ func (b *batch) Send(to mesh.Place, head, body []byte) {
 
 func (b *batch) flush() {
 	if b.count > 0 {
-		b.c.sendUDP(b.to, b.packets, b.size, 0)
+		b.c.sendUDP(b.to, b.packets, b.size)
 		b.packets, b.count = b.packets[:0], 0
 	}
 }

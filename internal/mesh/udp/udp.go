@@ -21,6 +21,11 @@ const (
 	MaxBatch = 65000
 	// MaxSegments is its limit in packets.
 	MaxSegments = 64
+
+	knockTTL = 2
+	// oneRouter is a timestamp option of IPv4 without room, whose overflow count is 14 of 15. Each receiver adds one, and
+	// drops the packet if it can't (RFC 791). The TTL wouldn't stop a second router that is itself the destination.
+	oneRouter = "\x44\x04\x05\xe0"
 )
 
 // Flow is the two ends of packets.
@@ -131,11 +136,11 @@ func (s *Socket) readControl(oob []byte) {
 	}
 }
 
-// Send sends packets of one size, of which the last may be shorter. A TTL of 0 is the usual one. Packets that the
-// kernel refuses are lost, like those that the network drops.
-func (s *Socket) Send(to Flow, packets []byte, size, ttl int) {
+// Send sends packets of one size, of which the last may be shorter. Packets that the kernel refuses are lost, like
+// those that the network drops.
+func (s *Socket) Send(to Flow, packets []byte, size int) {
 	if len(packets) > size && !s.noGSO.Load() {
-		err := s.send(to, packets, size, ttl)
+		err := s.send(to, packets, size, false)
 		if errors.Is(err, unix.EIO) { // the device can't compute checksums
 			s.noGSO.Store(true)
 		} else if !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.EMSGSIZE) {
@@ -143,11 +148,16 @@ func (s *Socket) Send(to Flow, packets []byte, size, ttl int) {
 		}
 	}
 	for ; len(packets) > 0; packets = packets[min(size, len(packets)):] {
-		_ = s.send(to, packets[:min(size, len(packets))], size, ttl)
+		_ = s.send(to, packets[:min(size, len(packets))], size, false)
 	}
 }
 
-func (s *Socket) send(to Flow, packets []byte, size, ttl int) (failed error) {
+// Knock sends a packet that passes one router, and that the next drops.
+func (s *Socket) Knock(to netip.AddrPort, packet []byte) {
+	_ = s.send(Flow{Remote: to}, packet, len(packet), true) // it is lost then
+}
+
+func (s *Socket) send(to Flow, packets []byte, size int, knock bool) (failed error) {
 	var room [16]uint64 // aligned for the headers
 	oob := unsafe.Slice((*byte)(unsafe.Pointer(&room)), unsafe.Sizeof(room))[:0]
 	var sa unix.Sockaddr
@@ -167,9 +177,13 @@ func (s *Socket) send(to Flow, packets []byte, size, ttl int) (failed error) {
 		oob, data = appendControl(oob, level, unix.IP_PKTINFO, unix.SizeofInet4Pktinfo)
 		*(*[4]byte)(data[4:]) = to.Local.As4()
 	}
-	if ttl > 0 {
+	if knock {
 		oob, data = appendControl(oob, level, ttlOption, 4)
-		binary.NativeEndian.PutUint32(data, uint32(ttl))
+		binary.NativeEndian.PutUint32(data, knockTTL)
+	}
+	if knock && !s.v6 {
+		oob, data = appendControl(oob, level, unix.IP_RETOPTS, len(oneRouter))
+		copy(data, oneRouter)
 	}
 	if len(packets) > size {
 		oob, data = appendControl(oob, unix.IPPROTO_UDP, unix.UDP_SEGMENT, 2)

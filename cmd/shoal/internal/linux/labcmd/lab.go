@@ -77,7 +77,7 @@ func labUp(c *cli.Env, name *string) *cobra.Command {
 	f.IntVar(&o.MTU, "mtu", 1500, "MTU of the network between the nodes, in bytes")
 	f.StringVar(&o.IP, "ip", lab.IPv4, "IP version of the network between the nodes: ipv4, ipv6 or dual")
 	f.BoolVar(&o.Mesh, "mesh", false, "create the cluster with the mesh, so that nodes behind a NAT can join")
-	f.StringArrayVar(&sites, "site", nil, "put nodes behind a router, like name=home,nodes=2+3; further keys: nat=keep|random|open, range=CIDR, mtu=1492, udp=off, icmp=off, delay=50ms (each way), jitter=10ms, loss=1% (repeatable)")
+	f.StringArrayVar(&sites, "site", nil, "put nodes behind a router, like name=home,nodes=2+3; further keys: nat=keep|plain|random|open, range=CIDR, mtu=1492, udp=off, icmp=off, delay=50ms (each way), jitter=10ms, loss=1% (repeatable)")
 	f.BoolVar(&noContainers, "no-containers", false, "don't start containerd; nodes then run only installed programs, not images")
 	f.BoolVar(&o.NoInit, "no-init", false, "start the agents, but don't create a cluster")
 	f.BoolVarP(&quiet, "quiet", "q", false, "suppress output")
