@@ -167,6 +167,27 @@ func TestWireGuardIsFiltered(t *testing.T) {
 	})
 }
 
+// TestPauseIsNoFilter: the kernel's WireGuard tells of its traffic late, so the other end seems to miss the first packets.
+func TestPauseIsNoFilter(t *testing.T) {
+	simulate(t, func(w *world) {
+		a, b := w.server(), w.home(site{})
+		w.start()
+		w.talk(a, b, 5*time.Second)
+		const poll = 400 * time.Millisecond
+		for pause := time.Second; pause < 5*time.Second; pause += 30 * time.Millisecond {
+			time.Sleep(pause)
+			for range 5 {
+				a.running().Traffic(b.number, 1000, 0)
+				time.Sleep(poll)
+				b.running().Traffic(a.number, 0, 1000)
+			}
+			if len(a.running().Shortcuts()) != 1 {
+				w.Fatalf("no shortcut after a pause of %s", pause)
+			}
+		}
+	})
+}
+
 func TestLossIsNoFailure(t *testing.T) {
 	simulate(t, func(w *world) {
 		w.server()

@@ -14,6 +14,8 @@ const (
 	maxPings = 256 // of a pair that wait for answers
 	// dataMemory is longer than a node with the kernel's WireGuard takes to notice data.
 	dataMemory = 2500 * time.Millisecond
+	// noticeTime is longer than it usually takes.
+	noticeTime = 800 * time.Millisecond
 	// pingGap is the least time between the pings that the other end's notes cause on one way.
 	pingGap = 50 * time.Millisecond
 )
@@ -180,12 +182,19 @@ func (e *Engine) hearAnswer(p *pair, w *way, n note, from Place, now time.Time) 
 	}
 }
 
-// checkFilter gives a direct way's packets a header if the other end answers pings, and has got none of them.
+// checkFilter gives a direct way's packets a header if the other end answers pings, and has got none of them. It
+// must say so twice, because after a pause or an outage the first packets may not have been noticed yet.
 func (e *Engine) checkFilter(p *pair, answer note, now time.Time) {
-	r := p.route.Load()
-	if r != nil && r.bare && answer.flags&gotData == 0 && now.Sub(p.dataSent) < time.Second && now.Sub(p.dataSince) > dataMemory {
-		p.current.filtered = true
-		e.ping(p, p.current, 0, now) // tells the other end
+	r, w := p.route.Load(), p.current
+	switch since := now.Sub(w.starved); {
+	case r == nil || !r.bare || answer.flags&gotData != 0:
+		w.starved = time.Time{}
+	case since < noticeTime:
+	case since < busyFor:
+		w.filtered = true
+		e.ping(p, w, 0, now) // tells the other end
+	case now.Sub(p.dataSent) < time.Second && now.Sub(p.dataSince) > dataMemory:
+		w.starved = now
 	}
 }
 

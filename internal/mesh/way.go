@@ -34,6 +34,7 @@ type way struct {
 	wide  bool // the other end's longest packets fit
 	// filtered: the network passes notes, and drops what looks like WireGuard.
 	filtered bool
+	starved  time.Time // when the other end first said that it gets no data
 	size     sizer
 
 	rtt      time.Duration // smoothed
