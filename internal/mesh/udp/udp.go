@@ -1,4 +1,4 @@
-// Package udp has the mesh's UDP sockets. They pass many packets in one system call (UDP_SEGMENT and UDP_GRO of udp(7)),
+// Package udp has the mesh's UDP sockets. They pass many packets in one system call (UDP_SEGMENT, UDP_GRO, recvmmsg),
 // never fragment, and know the local address of each packet.
 package udp
 
@@ -41,10 +41,10 @@ type Socket struct {
 	v6    bool
 	noGSO atomic.Bool
 
-	buf, oob []byte
-	rest     []byte // of the last call's packets
-	size     int    // of each of those
-	from     Flow
+	in   inbox
+	rest []byte // of the current message's packets
+	size int    // of each of those
+	from Flow
 }
 
 // Listen opens a socket on all addresses of an IP version. With gro, the kernel may join the packets of a flow.
@@ -59,7 +59,7 @@ func Listen(port uint16, v6, gro bool) (*Socket, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Socket{conn: conn, v6: v6, buf: make([]byte, 1<<16), oob: make([]byte, 128)}
+	s := &Socket{conn: conn, v6: v6, in: newInbox(gro)}
 	var failed error
 	if s.raw, err = conn.SyscallConn(); err == nil {
 		err = s.raw.Control(func(fd uintptr) {
@@ -83,58 +83,6 @@ func Listen(port uint16, v6, gro bool) (*Socket, error) {
 
 // Close ends a waiting Next with net.ErrClosed.
 func (s *Socket) Close() error { return s.conn.Close() }
-
-// Next returns the next packet, which is valid until the next call. Without wait it returns nil if none has arrived.
-func (s *Socket) Next(wait bool) ([]byte, Flow, error) {
-	for len(s.rest) == 0 {
-		var n, oobn int
-		var from unix.Sockaddr
-		var failed error
-		err := s.raw.Read(func(fd uintptr) bool {
-			n, oobn, _, from, failed = unix.Recvmsg(int(fd), s.buf, s.oob, 0)
-			return !wait || !errors.Is(failed, unix.EAGAIN)
-		})
-		if err != nil || failed != nil && !wait {
-			return nil, Flow{}, err
-		}
-		if failed == nil {
-			s.rest, s.size, s.from = s.buf[:n], n, Flow{Remote: addrOf(from)}
-			s.readControl(s.oob[:oobn])
-		}
-	}
-	packet := s.rest[:min(s.size, len(s.rest))]
-	s.rest = s.rest[len(packet):]
-	return packet, s.from, nil
-}
-
-// Buffered reports whether Next has a packet that needs no system call.
-func (s *Socket) Buffered() bool { return len(s.rest) > 0 }
-
-func addrOf(sa unix.Sockaddr) netip.AddrPort {
-	switch sa := sa.(type) {
-	case *unix.SockaddrInet4:
-		return netip.AddrPortFrom(netip.AddrFrom4(sa.Addr), uint16(sa.Port))
-	case *unix.SockaddrInet6:
-		return netip.AddrPortFrom(netip.AddrFrom16(sa.Addr), uint16(sa.Port))
-	}
-	return netip.AddrPort{}
-}
-
-func (s *Socket) readControl(oob []byte) {
-	for len(oob) >= unix.SizeofCmsghdr {
-		h, data, rest, err := unix.ParseOneSocketControlMessage(oob)
-		switch oob = rest; {
-		case err != nil:
-			return
-		case h.Level == unix.IPPROTO_IP && h.Type == unix.IP_PKTINFO && len(data) >= unix.SizeofInet4Pktinfo:
-			s.from.Local = netip.AddrFrom4([4]byte(data[8:12]))
-		case h.Level == unix.IPPROTO_IPV6 && h.Type == unix.IPV6_PKTINFO && len(data) >= unix.SizeofInet6Pktinfo:
-			s.from.Local = netip.AddrFrom16([16]byte(data[:16]))
-		case h.Level == unix.IPPROTO_UDP && h.Type == unix.UDP_GRO && len(data) >= 4:
-			s.size = max(int(binary.NativeEndian.Uint32(data)), 1)
-		}
-	}
-}
 
 // Send sends packets of one size, of which the last may be shorter. Packets that the kernel refuses are lost, like
 // those that the network drops.
