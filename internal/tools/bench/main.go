@@ -15,6 +15,7 @@
 //	go run ./internal/tools/bench -multicast
 //	go run ./internal/tools/bench -routes
 //	go run ./internal/tools/bench -mesh traffic,pairs,idle,cluster
+//	vm/run --steady -- bin/bench -mesh kernel
 //	vm/run --steady -- bin/bench -instructions -data-path auto
 //
 // It prints Markdown. 'make bench' puts it into docs/PERFORMANCE.md, whose text is in
@@ -70,7 +71,7 @@ func main() {
 	onlyMulticast := flag.Bool("multicast", false, "measure multicast alone, beside a plain bridge")
 	onlyRoutes := flag.Bool("routes", false, "measure the proxy of routes alone, beside Traefik, Caddy and HAProxy")
 	onlyInstructions := flag.Bool("instructions", false, "count the instructions of virtual IPs and ports, beside a Swarm's; in 'vm/run --steady'")
-	meshParts := flag.String("mesh", "", "measure these parts of the mesh, beside BIN/bench-wireguard-go: traffic,pairs,idle,cluster")
+	meshParts := flag.String("mesh", "", "measure these parts of the mesh, beside plain WireGuard: traffic,pairs,idle,cluster,kernel")
 	launch := flag.String("launch-mesh", "", "for -mesh: start the mesh's process with its socket in this directory")
 	// The two ends of -names, each a process of its own.
 	serve := flag.String("serve", "", "serve the table of names at this address")

@@ -30,15 +30,17 @@ const streamSize = 100
 // returnTime is longer than the mesh keeps its buffers after a stream.
 const returnTime = 23 * time.Second
 
-// mesh measures some parts of the mesh beside plain tunnels of wireguard-go.
+// mesh measures some parts of the mesh beside plain tunnels.
 func (b *bench) mesh(parts []string) error {
 	// The mesh's processes outlive their parent, so an interrupt must not skip their removal.
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
-	all := map[string]func(context.Context) error{"traffic": b.meshTraffic, "pairs": b.newPairs, "idle": b.idleMeshes, "cluster": b.idleClusters}
+	all := map[string]func(context.Context) error{
+		"traffic": b.meshTraffic, "pairs": b.newPairs, "idle": b.idleMeshes, "cluster": b.idleClusters, "kernel": b.kernelMesh,
+	}
 	for _, part := range parts {
 		if all[part] == nil {
-			return fmt.Errorf("-mesh %s: use traffic, pairs, idle or cluster", part)
+			return fmt.Errorf("-mesh %s: use traffic, pairs, idle, cluster or kernel", part)
 		}
 		if err := all[part](ctx); err != nil {
 			return fmt.Errorf("%s: %w", part, err)

@@ -28,23 +28,34 @@ const meshPort = 7900
 
 // bareMesh is a mesh without agents. Node N has the index N-1.
 type bareMesh struct {
+	kernel    bool // its WireGuard is the kernel's
 	dir       string
 	places    []place
 	processes []mesh.Process
 	pids      []int
 }
 
-func meshLauncher(dir string) meshprocess.Launcher {
-	return meshprocess.NewLauncher(dir, meshprocess.Settings{Instance: "bench", WireGuard: "userspace"})
+// bareNode is what a process starts with.
+type bareNode struct {
+	Self   mesh.Self
+	Kernel bool
+}
+
+func (n bareNode) open(dir string) (mesh.Process, error) {
+	settings := meshprocess.Settings{Instance: "bench", WireGuard: "userspace"}
+	if n.Kernel {
+		settings.WireGuard = "kernel"
+	}
+	return meshprocess.NewLauncher(dir, settings).Open(n.Self)
 }
 
 // launchMesh starts a process in the caller's namespace, for the node that standard input describes.
 func launchMesh(dir string) error {
-	var self mesh.Self
+	var self bareNode
 	if err := json.NewDecoder(os.Stdin).Decode(&self); err != nil {
 		return err
 	}
-	p, err := meshLauncher(dir).Open(self)
+	p, err := self.open(dir)
 	if err != nil {
 		return err
 	}
@@ -65,7 +76,7 @@ func (m *bareMesh) start(ctx context.Context, relays ...netip.Addr) (err error) 
 		if nodes[i].Relay {
 			nodes[i].Endpoints = []netip.AddrPort{netip.AddrPortFrom(relays[i], meshPort)}
 		}
-		m.processes[i], m.pids[i], err = m.places[i].openMesh(ctx, m.dirOf(i), self)
+		m.processes[i], m.pids[i], err = m.places[i].openMesh(ctx, m.dirOf(i), bareNode{self, m.kernel})
 		return err
 	}); err != nil {
 		return err
@@ -86,7 +97,7 @@ func (m *bareMesh) start(ctx context.Context, relays ...netip.Addr) (err error) 
 }
 
 // openMesh starts a process in the namespace, and connects to it. Only a launcher that runs there can start it.
-func (p place) openMesh(ctx context.Context, dir string, self mesh.Self) (_ mesh.Process, pid int, _ error) {
+func (p place) openMesh(ctx context.Context, dir string, self bareNode) (_ mesh.Process, pid int, _ error) {
 	program, err := os.Executable()
 	if err = errors.Join(err, ctx.Err()); err != nil {
 		return nil, 0, err
@@ -102,7 +113,7 @@ func (p place) openMesh(ctx context.Context, dir string, self mesh.Self) (_ mesh
 	if err != nil || len(pids) != 1 {
 		return nil, 0, fmt.Errorf("%s has the mesh processes %v, want one: %w", p, pids, err)
 	}
-	process, err := meshLauncher(dir).Open(self)
+	process, err := self.open(dir)
 	return process, pids[0], err
 }
 

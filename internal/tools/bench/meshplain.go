@@ -52,7 +52,7 @@ func (e tunnelEnd) port() int      { return 51900 + e.tunnel }
 // ownWireGuard is wireguard-go of the version that Shoal has.
 func (b *bench) ownWireGuard() string { return filepath.Join(b.bin, "bench-wireguard-go") }
 
-// start runs one end of a tunnel.
+// start runs one end of a tunnel with a program.
 func (t *tunnels) start(program string, e tunnelEnd, peers ...tunnelEnd) error {
 	cmd := e.at.plain(program, "-f", e.device())
 	cmd.Env = append(os.Environ(), "WG_PROCESS_FOREGROUND=1")
@@ -60,6 +60,11 @@ func (t *tunnels) start(program string, e tunnelEnd, peers ...tunnelEnd) error {
 		return err
 	}
 	t.cmds, t.pids = append(t.cmds, cmd), append(t.pids, cmd.Process.Pid)
+	return e.configure(peers...)
+}
+
+// configure sets the end's device up.
+func (e tunnelEnd) configure(peers ...tunnelEnd) error {
 	text := base64.StdEncoding.EncodeToString
 	config := fmt.Sprintf("[Interface]\nPrivateKey=%s\nListenPort=%d\n", text(e.key[:]), e.port())
 	for _, p := range peers {
@@ -73,7 +78,7 @@ func (t *tunnels) start(program string, e tunnelEnd, peers ...tunnelEnd) error {
 		set := e.at.plain("wg", "setconf", e.device(), "/proc/self/fd/0")
 		set.Stdin = strings.NewReader(config)
 		if out, err := set.CombinedOutput(); err != nil {
-			return fmt.Errorf("configure %s: %w: %s", program, err, out)
+			return fmt.Errorf("configure %s: %w: %s", e.device(), err, out)
 		}
 		return nil
 	}); err != nil {
