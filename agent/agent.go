@@ -22,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/agent/internal/meshed"
 	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
@@ -255,6 +256,8 @@ func (a *Agent) resume(ctx context.Context) error {
 		if id.Solo {
 			err = solo.Place(ctx, &id)
 			a.setIdentity(&id)
+		} else if try == 0 && meshed.RunsElsewhere(ctx, id, creds) {
+			err = &address.LostError{Node: id.Name, Addr: id.Addr, Taken: true}
 		} else if !taken {
 			if err = machine.Settle(ctx, &id, creds, paths.Present, a.cfg.DataDir, a.log); err == nil {
 				a.setIdentity(&id)

@@ -86,7 +86,7 @@ func (m *member) buildControl() {
 	m.mesh = meshed.New(meshed.Config{
 		Launcher: m.cfg.Mesh, Self: m.self, Credentials: m.creds, Assignment: m.assigned.Get, Client: m.peer.Managers,
 		Managers: m.directory.ManagerAddrs, Silence: m.reports.Silence, Changed: m.reports.Wake, Log: m.log,
-		Restart: func() { m.address.Restart() }, Evicted: func(why string) { m.evicted(why) },
+		Restart: func() { m.address.Restart() }, Evicted: func(why string) { m.evicted(why) }, Present: paths.Present,
 	})
 	m.manager = manager.New(m.ctx, manager.Config{
 		Resealed: func() error { return certs.RemoveUnused(m.cfg.DataDir, m.cfg.VolatileDir) },

@@ -132,7 +132,7 @@ declare -A topics=(
   [network]='attack causes compare encrypted encryptlater fastpath firewalladvice flood multicast outside scenes sceneupgrade sockets stable'
   [routes]='canary proxy routecerts routeorders'
   [door]='door'
-  [mesh]='distance mesh meshguest meshupgrade'
+  [mesh]='distance mesh meshcopy meshguest meshupgrade'
   [nat]='meshchaos'
 )
 

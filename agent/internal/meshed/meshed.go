@@ -45,7 +45,8 @@ type Config struct {
 	Silence     func() time.Duration // since a manager last answered
 	Restart     func()               // starts the node's parts again, with another address
 	Evicted     func(reason string)
-	Changed     func() // is called when the managers should get a report
+	Present     func(context.Context, netip.AddrPort) bool // reports whether a machine responds
+	Changed     func()                                     // is called when the managers should get a report
 	Log         *slog.Logger
 }
 

@@ -41,9 +41,13 @@ const (
 
 var errRemoved = errors.New("a manager says that this node was removed from the cluster")
 
-// ServeHTTP lists the nodes, unless the caller has the same list.
+// ServeHTTP lists the nodes, unless the caller has the same list. It also answers RunsElsewhere.
 func (n *Node) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	a := n.cfg.Assignment()
+	if a.Known() && req.URL.Query().Has(twinQuery) {
+		n.serveTwin(w, req, a.Nodes)
+		return
+	}
 	if !a.Known() || req.URL.Query().Get("sum") == sumOf(a.Nodes) {
 		w.WriteHeader(http.StatusNoContent)
 		return
