@@ -145,6 +145,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 		return nil, err
 	}
 	a.setMember(m)
+	m.reports.AwaitKnown(ctx)
 	return connect.NewResponse(initResponse(cluster.ID, m.node(), tr)), nil
 }
 

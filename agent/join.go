@@ -221,6 +221,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		return nil, err
 	}
 	a.setMember(m)
+	m.reports.AwaitKnown(ctx)
 	joined := api.Node(m.node())
 	joined.Message = goesOn
 	return connect.NewResponse(&shoalv1.JoinResponse{Cluster: ident.Cluster.ID, Node: joined}), nil

@@ -24,7 +24,7 @@ func (m *member) reported() report.Node {
 		Proxy: m.proxy.TaskCounts, Waiting: m.proxy.Waiting,
 	}
 	return report.Node{
-		Tasks: m.tasks,
+		Tasks: m.tasks, Examined: m.images.Examined,
 		Failed: func() []reconcile.ObjectStatus {
 			return slices.Concat(m.proxy.Failed(), m.data.VIP.Failed(), m.data.Ingress.Failed())
 		},

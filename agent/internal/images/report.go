@@ -113,6 +113,12 @@ func (k *Keeper) Report(req *shoalv1.ReportRequest) {
 	}
 }
 
+// Examined reports whether the Keeper has found out if the node runs containers.
+func (k *Keeper) Examined() bool {
+	ok, why := k.state()
+	return ok || why != ""
+}
+
 // Reported notes which images the leader knows after it has answered a report.
 func (k *Keeper) Reported(req *shoalv1.ReportRequest, resp *shoalv1.ReportResponse) {
 	k.mu.Lock()

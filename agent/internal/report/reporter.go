@@ -33,6 +33,8 @@ const (
 	// wireWait is how long a node that has started waits for its kernel to follow the cluster. After that it counts
 	// as ready all the same.
 	wireWait = 5 * time.Second
+	// knownWait bounds AwaitKnown. A node is a member without its first report, and goes on sending it.
+	knownWait = 10 * time.Second
 )
 
 // Managers is the call that a Reporter makes to the leader.
@@ -60,6 +62,8 @@ type Tasks interface {
 // Node is the running node that reports describe.
 type Node struct {
 	Tasks Tasks
+	// Examined reports whether the node has found out what it can run.
+	Examined func() bool
 	// Failed returns the objects of virtual IPs and published ports that can't be set up.
 	Failed func() []reconcile.ObjectStatus
 	// Parts add their own fields to a report. They run after the applied index is read, so whoever sees a change
@@ -77,6 +81,8 @@ type Reporter struct {
 	cfg      Config
 	wake     chan struct{} // size 1
 	assigned chan struct{} // size 1
+	known    chan struct{} // closed when the leader knows what the node can run
+	setKnown func()
 
 	mu       sync.Mutex
 	acked    map[string]spec.TaskStatus
@@ -88,8 +94,20 @@ type Reporter struct {
 
 // New returns a Reporter. It sends nothing before Run.
 func New(cfg Config) *Reporter {
+	known := make(chan struct{})
 	return &Reporter{cfg: cfg, wake: make(chan struct{}, 1), assigned: make(chan struct{}, 1),
-		acked: map[string]spec.TaskStatus{}}
+		known: known, setKnown: sync.OnceFunc(func() { close(known) }), acked: map[string]spec.TaskStatus{}}
+}
+
+// AwaitKnown returns when the leader knows what the node can run. Until then it refuses tasks that need containers or
+// WireGuard there.
+func (r *Reporter) AwaitKnown(ctx context.Context) {
+	select {
+	case <-r.known:
+	case <-ctx.Done():
+	case <-time.After(knownWait):
+		r.cfg.Log.Warn("the managers don't know yet what this node can run: see 'shoal doctor'")
+	}
 }
 
 // Begin notes that the node starts. The managers' silence counts from now.
@@ -153,7 +171,7 @@ func (r *Reporter) Run(ctx context.Context, node Node) {
 
 // report sends one report.
 func (r *Reporter) report(ctx context.Context, node Node) error {
-	req := r.describe()
+	req, examined := r.describe(), node.Examined()
 	req.TasksKnown = node.Tasks.Known() // before: what it says is in what follows
 	sent := node.Tasks.Statuses()
 	failed := node.Failed()
@@ -179,6 +197,9 @@ func (r *Reporter) report(ctx context.Context, node Node) error {
 	}
 	r.Answered()
 	node.Reported(req, resp.Msg)
+	if examined {
+		r.setKnown()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.Copy(r.acked, sent)
