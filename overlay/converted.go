@@ -19,10 +19,11 @@ const TrialOwner = "trial of WireGuard"
 // HasSource reports whether the device's packets have a fixed source address.
 func (o VXLAN) HasSource() bool { return o.Local.IsValid() && !o.Local.IsUnspecified() }
 
-// Becomes reports whether a device can get the tunnel of another in place. It can give up its source address.
+// Becomes reports whether a device can get the tunnel of another in place. It can give up its source address, or
+// take another one of IPv4. With IPv6, the kernel would go on sending from the one that it has cached.
 func (o VXLAN) Becomes(want VXLAN) bool {
-	releases := o.HasSource() && !want.HasSource() && o.Local.Is6() == want.Local.Is6()
-	return o.VNI == want.VNI && o.Port == want.Port && (o.Local == want.Local || releases)
+	changes := o.Local.Is6() == want.Local.Is6() && (!want.Local.Is6() || !want.HasSource())
+	return o.VNI == want.VNI && o.Port == want.Port && (o.Local == want.Local || changes)
 }
 
 // secrecy returns the Secrecy of a View.

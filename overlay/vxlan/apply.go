@@ -263,7 +263,7 @@ func (d *Dataplane) putVXLAN(ctx context.Context, o overlay.VXLAN, replace bool)
 			return err
 		}
 	}
-	if err := d.releaseSource(o, l); err != nil {
+	if err := d.putSource(o, l); err != nil {
 		return err
 	}
 	d.prepareFastPath(ov, l)

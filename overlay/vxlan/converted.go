@@ -3,13 +3,11 @@ package vxlan
 import (
 	"encoding/binary"
 	"fmt"
-	"net/netip"
 	"strconv"
 	"strings"
 
 	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"
-	rtnl "github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/nft"
@@ -46,34 +44,6 @@ func readVNIs(t nft.TableName, name string) (string, error) {
 		}
 	}
 	return overlay.Join(vnis), err
-}
-
-// releaseSource lets the route choose the source address of a VXLAN device's packets, if o wants that and the device
-// has a fixed one. The device stays, and so do its routes.
-func (d *Dataplane) releaseSource(o overlay.VXLAN, l netlink.Link) error {
-	v, ok := l.(*netlink.Vxlan)
-	if !ok || o.HasSource() || !(overlay.VXLAN{Local: addrOf(v.SrcAddr)}).HasSource() {
-		return nil
-	}
-	attr, none := rtnl.IFLA_VXLAN_LOCAL, netip.IPv4Unspecified()
-	if addrOf(v.SrcAddr).Is6() {
-		attr, none = rtnl.IFLA_VXLAN_LOCAL6, netip.IPv6Unspecified()
-	}
-	// The library would send all attributes, and the kernel refuses most of them in a change.
-	req := rtnl.NewNetlinkRequest(unix.RTM_NEWLINK, unix.NLM_F_ACK)
-	msg := rtnl.NewIfInfomsg(unix.AF_UNSPEC)
-	msg.Index = int32(v.Index)
-	info := rtnl.NewRtAttr(unix.IFLA_LINKINFO, nil)
-	info.AddRtAttr(rtnl.IFLA_INFO_KIND, rtnl.NonZeroTerminated(v.Type()))
-	info.AddRtAttr(rtnl.IFLA_INFO_DATA, nil).AddRtAttr(attr, none.AsSlice())
-	req.AddData(msg)
-	req.AddData(info)
-	return d.do(o.Netns, func() error {
-		if _, err := req.Execute(unix.NETLINK_ROUTE, 0); err != nil {
-			return fmt.Errorf("remove the source address of device %s: %w", v.Name, err)
-		}
-		return nil
-	})
 }
 
 // putAddr6 gives a WireGuard device the address o.Addr6, if that is valid.
