@@ -258,7 +258,7 @@ func TestIntoTheMeshBehindNATs(t *testing.T) {
 	s.ok("node1", "shoal run -d --name c --node node1 --network app -- sleep 1d")
 	tasks := s.ok("node1", "shoal svc ps -q web")
 	stop := s.startLoad(ipvsRoute{name: "port", client: s.outsideNetns(), url: "http://" + s.addrOf("node2") + ":8080/"},
-		"-rate", "20", "-timeout", "20s")
+		"-rate", "100", "-timeout", "20s")
 	s.ok("node1", "shoal cluster update --mesh")
 	s.awaitHealthy()
 	if l := s.parseLoad(stop()); l.Failed > 0 {
