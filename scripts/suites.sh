@@ -258,7 +258,7 @@ suite_kernels() {
           'integration:TestDefaults' 'integration:TestFullConntrack' -- 'integration:TestFastPathChangesOnlySpeed';;
       fast) slow guests "kernel-$kernel" 'fastpath/tc:Test[A-P].*' -- 'fastpath/tc:Test[^A-P].*';;
       rest)
-        slow guests "kernel-$kernel" 'vip/ipvs' 'overlay/vxlan:TestKernelConforms TestDropsAreCounted TestEncrypted TestConverted' -- \
+        slow guests "kernel-$kernel" 'vip/ipvs' 'overlay/vxlan:TestKernelConforms TestDropsAreCounted TestEncrypted TestConverted TestSourceChanges' -- \
           "ingress/nft:$ingress_tests:^ipvs\$";;
       *) echo "test: unknown part kernels:$kernel/$part: use cluster, fast or rest" >&2; false;;
     esac || return; done
