@@ -99,7 +99,13 @@ func TestEncryptLater(t *testing.T) {
 
 	// A firewall for VXLAN inside of WireGuard holds the first step up, though the handshakes work.
 	s.ok("node2", "nft 'add table inet fw; add chain inet fw in { type filter hook input priority 5; }; add rule inet fw in iifname shw* drop'")
-	s.fails("node1", "no answer by WireGuard from node2", "shoal net update --opt encrypted --timeout %s app", slow(3*time.Second))
+	s.eventually(slow(10*time.Second), func() error {
+		r := s.on("node1", words("shoal net update --opt encrypted --timeout 2s app")...)
+		if r.code == 0 || !strings.Contains(r.err, "no answer by WireGuard from node2") {
+			return fmt.Errorf("behind the firewall: exit status %d: %s", r.code, r.err)
+		}
+		return nil
+	})
 	if out := s.ok("node1", "shoal net ls -o wide --filter name=app"); !strings.Contains(out, "pending") || strings.Contains(encrypted(), "encrypted") {
 		t.Errorf("while it waits: %s\n%s", out, encrypted())
 	}
@@ -112,8 +118,14 @@ func TestEncryptLater(t *testing.T) {
 
 	s.ok("node1", "shoal net update -d --opt encrypted app")
 	s.ok("node2", "nft delete table inet fw")
-	s.says(`"encrypting": "send"`, "shoal net inspect app")
-	s.restartAgent(s.leader())
+	leader := s.leader()
+	s.eventually(slow(10*time.Second), func() error { // each later step lasts only half a second, so any will do
+		if out := s.ok("node1", "shoal net inspect app"); strings.Contains(out, `"encrypting": "accept"`) {
+			return fmt.Errorf("still in the first step:\n%s", out)
+		}
+		return nil
+	})
+	s.restartAgent(leader)
 	s.ok("node1", "shoal net update --opt encrypted --timeout %s app", slow(time.Minute))
 	read := plain.Load()
 	_, _, wireguard := s.tap("", false)
