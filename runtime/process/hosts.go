@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/runtime"
 )
@@ -27,12 +29,14 @@ func (r *Runtime) SetHosts(ctx context.Context, id, name string, addrs []netip.A
 		return writeEtc(filepath.Join(r.taskDir(id), earlyHosts), []byte(withHost(string(t.Hosts), name, addrs)))
 	}
 	file := filepath.Join(r.taskDir(id), "hosts")
-	// The task has this very file mounted: it is changed, not replaced.
-	f, err := os.OpenFile(file, os.O_RDWR, 0)
-	if err != nil {
-		return err
+	if !exists(file) && st.State == runtime.Running {
+		fd, err := deletedHosts(st.PID)
+		if err != nil {
+			return fmt.Errorf("%s is gone, and the task's own can't be reached: %w: restart the task", file, err)
+		}
+		defer unix.Close(fd)
+		file = fmt.Sprintf("/proc/self/fd/%d", fd)
 	}
-	defer f.Close()
 	old, err := os.ReadFile(file)
 	if err != nil {
 		return err
@@ -41,11 +45,42 @@ func (r *Runtime) SetHosts(ctx context.Context, id, name string, addrs []netip.A
 	if text == string(old) {
 		return nil
 	}
+	// The task has this very file mounted: it is changed, not replaced.
+	f, err := os.OpenFile(file, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
 	// Cut off last, so that no reader finds it empty.
 	if _, err := f.WriteAt([]byte(text), 0); err != nil {
 		return fmt.Errorf("write %s: %w", file, err)
 	}
 	return f.Truncate(int64(len(text)))
+}
+
+// deletedHosts opens, as a path, the hosts file that a program has mounted, if the node no longer has that file. The
+// program controls its file system, so no link is followed and nothing else is opened.
+func deletedHosts(pid int) (int, error) {
+	root, err := unix.Open(fmt.Sprintf("/proc/%d/root", pid), unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return -1, err
+	}
+	defer unix.Close(root)
+	fd, err := unix.Openat2(root, "etc/hosts", &unix.OpenHow{
+		Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_SYMLINKS,
+	})
+	if err != nil {
+		return -1, err
+	}
+	var st unix.Stat_t
+	if err = unix.Fstat(fd, &st); err == nil && (st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink != 0) {
+		err = errors.New("it has another file at /etc/hosts")
+	}
+	if err != nil {
+		_ = unix.Close(fd)
+		return -1, err
+	}
+	return fd, nil
 }
 
 // etcFiles are what a task has of its own in /etc, when it starts.

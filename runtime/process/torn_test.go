@@ -118,6 +118,21 @@ func TestOwnFilesComeBack(t *testing.T) {
 	}
 }
 
+// TestDeletedHostsFileChanges: a container keeps its hosts file when the node loses its disk, and gets no other.
+func TestDeletedHostsFileChanges(t *testing.T) {
+	f := setup(t)
+	k := f.named("sleep", "1000")
+	if err := os.Remove(filepath.Join(f.taskDir(k.ID), "hosts")); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.SetHosts(f.ctx(), k.ID, k.Hostname, []netip.Addr{netip.MustParseAddr("10.9.8.7")}); err != nil {
+		t.Fatal(err)
+	}
+	if own := f.own(k); !strings.Contains(own, "10.9.8.7\t"+k.Hostname) {
+		t.Errorf("the task finds:\n%s", own)
+	}
+}
+
 // TestATornRecordLeaksNothing: of a task whose record is gone or damaged, and whose
 // shim is dead, neither the program nor the namespace stays. Other instances' do.
 func TestATornRecordLeaksNothing(t *testing.T) {
