@@ -99,13 +99,9 @@ func TestEncryptLater(t *testing.T) {
 
 	// A firewall for VXLAN inside of WireGuard holds the first step up, though the handshakes work.
 	s.ok("node2", "nft 'add table inet fw; add chain inet fw in { type filter hook input priority 5; }; add rule inet fw in iifname shw* drop'")
-	s.eventually(slow(10*time.Second), func() error {
-		r := s.on("node1", words("shoal net update --opt encrypted --timeout 2s app")...)
-		if r.code == 0 || !strings.Contains(r.err, "no answer by WireGuard from node2") {
-			return fmt.Errorf("behind the firewall: exit status %d: %s", r.code, r.err)
-		}
-		return nil
-	})
+	s.ok("node1", "shoal net update -d --opt encrypted app")
+	s.says("no answer by WireGuard from node2", "shoal doctor")
+	s.fails("node1", "no answer by WireGuard from node2", "shoal net update --opt encrypted --timeout %s app", slow(3*time.Second))
 	if out := s.ok("node1", "shoal net ls -o wide --filter name=app"); !strings.Contains(out, "pending") || strings.Contains(encrypted(), "encrypted") {
 		t.Errorf("while it waits: %s\n%s", out, encrypted())
 	}
