@@ -233,7 +233,7 @@ func enter(pid int) error {
 	}
 	// To enter a mount namespace is to be at its root, which the task need not
 	// be: its agent may live in a chroot.
-	root, err := unix.Open(fmt.Sprintf("/proc/%d/root", pid), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	root, err := openRoot(pid)
 	if err != nil {
 		return fmt.Errorf("%w: root directory: %w", errEnded, err)
 	}

@@ -61,24 +61,13 @@ func (r *Runtime) SetHosts(ctx context.Context, id, name string, addrs []netip.A
 // deletedHosts opens, as a path, the hosts file that a program has mounted, if the node no longer has that file. The
 // program controls its file system, so no link is followed and nothing else is opened.
 func deletedHosts(pid int) (int, error) {
-	root, err := unix.Open(fmt.Sprintf("/proc/%d/root", pid), unix.O_PATH|unix.O_CLOEXEC, 0)
+	fd, st, err := findIn(pid, "etc/hosts", unix.RESOLVE_NO_SYMLINKS)
 	if err != nil {
 		return -1, err
 	}
-	defer unix.Close(root)
-	fd, err := unix.Openat2(root, "etc/hosts", &unix.OpenHow{
-		Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_SYMLINKS,
-	})
-	if err != nil {
-		return -1, err
-	}
-	var st unix.Stat_t
-	if err = unix.Fstat(fd, &st); err == nil && (st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink != 0) {
-		err = errors.New("it has another file at /etc/hosts")
-	}
-	if err != nil {
+	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink != 0 {
 		_ = unix.Close(fd)
-		return -1, err
+		return -1, errors.New("it has another file at /etc/hosts")
 	}
 	return fd, nil
 }

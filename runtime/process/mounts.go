@@ -160,7 +160,7 @@ func refresh(initPID int) bool {
 // missing lists the files that a task should have of its own and has not, and the
 // directories that it should not see and does.
 func (r *Runtime) missing(t inhabitant) (files, dirs []string, err error) {
-	root, err := unix.Open(fmt.Sprintf("/proc/%d/root", t.initPID), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	root, err := openRoot(t.initPID)
 	if err != nil {
 		return nil, nil, err
 	}

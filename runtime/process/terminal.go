@@ -21,20 +21,11 @@ func openTerminal(pid int, container bool) (master, slave *os.File, err error) {
 }
 
 func terminalIn(pid int) (master, slave *os.File, err error) {
-	root, err := unix.Open(fmt.Sprintf("/proc/%d/root", pid), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer unix.Close(root)
-	fd, err := unix.Openat2(root, "dev/pts/ptmx", &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT})
+	fd, st, err := findIn(pid, "dev/pts/ptmx", 0)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer unix.Close(fd)
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		return nil, nil, err
-	}
 	// The container may have another file there, which is not to be opened.
 	if st.Mode&unix.S_IFMT != unix.S_IFCHR || st.Rdev != unix.Mkdev(5, 2) {
 		return nil, nil, fmt.Errorf("/dev/pts/ptmx of process %d is not a terminal multiplexer", pid)
