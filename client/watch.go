@@ -133,7 +133,10 @@ func (w *Watcher) open(ctx context.Context) {
 		if err = stream.Err(); err == nil {
 			err = connect.NewError(connect.CodeUnavailable, errors.New("the leader closed the stream"))
 		}
-		put(watched{err: w.c.Explain(err)})
+		select { // after the last answer was taken
+		case told <- watched{err: w.c.Explain(err)}:
+		case <-ctx.Done():
+		}
 	}()
 }
 

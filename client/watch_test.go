@@ -85,6 +85,39 @@ func TestWatcher(t *testing.T) {
 	}
 }
 
+// leavingAgent is a fakeAgent whose leader answers a watch once, and ends the stream.
+type leavingAgent struct{ *fakeAgent }
+
+func (leavingAgent) Watch(
+	_ context.Context, _ *connect.Request[shoalv1.WatchRequest], stream *connect.ServerStream[shoalv1.WatchResponse],
+) error {
+	return stream.Send(&shoalv1.WatchResponse{Tasks: []*shoalv1.Task{{Id: "t1"}}})
+}
+
+// TestWatcherTellsTheLastAnswer has a caller that comes to read when the stream has already ended.
+func TestWatcherTellsTheLastAnswer(t *testing.T) {
+	f := newFakeAgentAs(t, func(a *fakeAgent) shoalv1connect.ControlHandler { return leavingAgent{a} })
+	c := New(f.socket)
+	for range 20 {
+		w := c.Watch(&shoalv1.WatchRequest{Tasks: []string{"t1"}})
+		w.open(t.Context())
+		for len(w.told) == 0 {
+			time.Sleep(time.Millisecond)
+		}
+		if now, err := w.Next(t.Context()); err != nil || len(now.GetTasks()) != 1 {
+			t.Fatalf("got %v, %v; want the answer", now, err)
+		}
+		var err error
+		for err == nil {
+			_, err = w.Next(t.Context())
+		}
+		if !IsRetryable(err) {
+			t.Fatalf("got %v; want the end of the stream", err)
+		}
+		w.Close()
+	}
+}
+
 // watchedAgent is a fakeAgent whose leader may be of a version that has Watch.
 type watchedAgent struct {
 	*fakeAgent

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -40,7 +41,7 @@ type fake struct {
 	updates  []*shoalv1.UpdateServiceRequest
 	drained  []*shoalv1.UpdateNodeRequest
 	volumes  shoalv1.ListVolumesResponse
-	lists    int // whole lists of tasks that were read
+	lists    []time.Time // when whole lists of tasks were read
 }
 
 // newFake starts an agent at a socket, and returns a client for it.
@@ -126,7 +127,7 @@ func (f *fake) ListTasks(_ context.Context, req *connect.Request[shoalv1.ListTas
 		} else if refs := req.Msg.Refs; len(refs) > 0 {
 			all = slices.DeleteFunc(all, func(t *shoalv1.Task) bool { return !slices.Contains(refs, t.Id) })
 		} else {
-			f.lists++
+			f.lists = append(f.lists, time.Now())
 		}
 		return &shoalv1.ListTasksResponse{Tasks: copies(all)}
 	})

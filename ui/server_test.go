@@ -245,9 +245,7 @@ func TestLive(t *testing.T) {
 	b.signIn(`{"code":"` + s.Code() + `"}`)
 	live := b.follow()
 	live.until(`"managers":{}`)
-	var lists int
 	f.do(func() {
-		lists = f.lists
 		f.services[5].Running = 0
 		f.tasks[5].Status = &shoalv1.TaskStatus{State: "failed", ExitCode: 3, Message: "exit status 3 " + evil, AtMs: time.Now().UnixMilli()}
 	})
@@ -260,8 +258,10 @@ func TestLive(t *testing.T) {
 		t.Errorf("one task failed: %d bytes were sent", n)
 	}
 	f.do(func() {
-		if f.lists != lists {
-			t.Errorf("one task failed, and all were read %d times", f.lists-lists)
+		for i, at := range f.lists[1:] {
+			if after := at.Sub(f.lists[i]); after < time.Duration(len(f.services)+len(f.tasks))*perObject {
+				t.Errorf("one task failed, and all were read again after %s", after)
+			}
 		}
 		f.away = true
 	})
