@@ -27,6 +27,15 @@ func (f failure) top() string {
 	return pkg + " " + test
 }
 
+// firstMessage returns a line with the test's name and the first line that it printed, or "" if it printed none.
+func (f failure) firstMessage() string {
+	line, _, _ := strings.Cut(strings.TrimSpace(f.Output), "\n")
+	if line == "" || strings.HasPrefix(line, "--- FAIL") {
+		return ""
+	}
+	return f.Test + ": " + line + "\n"
+}
+
 // toRepeat returns the tests to run again, as one line "PACKAGE TEST" for each.
 func (r run) toRepeat() string {
 	var tests []string

@@ -175,6 +175,16 @@ func TestSecondRunLabelsAFailure(t *testing.T) {
 	}
 }
 
+func TestSummaryEndsWithTheFirstMessages(t *testing.T) {
+	_, out := summaryOf(t, run{Label: "e2e", Failed: 2, Failures: []failure{
+		{Test: "p TestA/sub", Output: "    a_test.go:9: got 1\n    a log\n--- FAIL: TestA/sub (1s)\n"},
+		{Test: "p TestA", Output: "--- FAIL: TestA (1s)\n"},
+	}})
+	if !strings.Contains(out, "of each failure\np TestA/sub: a_test.go:9: got 1\n\ne2e ") {
+		t.Error(out)
+	}
+}
+
 func TestFewTestsAreExcused(t *testing.T) {
 	if len(excused) > 3 {
 		t.Errorf("%d tests are excused, and 3 may be: mend one first", len(excused))

@@ -48,6 +48,7 @@ func summarize(w io.Writer, in io.Reader, complete bool) (bool, error) {
 		runs = append(runs, r)
 	}
 	text := times(runs)
+	var firsts string // last, for those who see only the end of a log
 	for _, r := range runs {
 		if r.Second || r.Passed+r.Failed+r.Skipped == 0 {
 			continue
@@ -58,6 +59,7 @@ func summarize(w io.Writer, in io.Reader, complete bool) (bool, error) {
 				r.Passed, r.Failed = r.Passed+1, r.Failed-1
 			}
 			text = fmt.Appendf(text, "\n=== FAILED in %s: %s (%s)\n%s", r.Label, f.Test, label, f.Output)
+			firsts += f.firstMessage()
 		}
 		if sums[r.Label] == nil {
 			labels, sums[r.Label] = append(labels, r.Label), &run{}
@@ -77,6 +79,9 @@ func summarize(w io.Writer, in io.Reader, complete bool) (bool, error) {
 			all.Failed++
 			text = fmt.Appendf(text, "\n=== RAN IN NO SUITE %s: add it to one in scripts/suites.sh\n", test)
 		}
+	}
+	if firsts != "" {
+		text = append(text, "\n=== The first message of each failure\n"+firsts...)
 	}
 	for _, l := range labels {
 		s := sums[l]
