@@ -65,10 +65,15 @@ func (s site) visit(ports ...string) *visitors {
 	return v
 }
 
-// request makes one request on a new connection. A SYN that had to be sent again counts as a failure.
+// synTimeout is a little less than the second after which a kernel repeats a SYN that got no answer.
+const synTimeout = 900 * time.Millisecond
+
+// request makes one request on a new connection. A SYN that got no answer counts as a failure. A SYN that a replica's
+// closed connection has answered is repeated at once, and is none: see "Limits of the fast path" in ARCHITECTURE.md.
 func (v *visitors) request(to netip.AddrPort) error {
 	ctx, cancel := context.WithTimeout(v.Context(), 10*time.Second)
 	defer cancel()
+	began := time.Now()
 	c, err := nl.Dial(ctx, v.underlayNetns(), "tcp", to)
 	if err != nil {
 		return err
@@ -85,7 +90,7 @@ func (v *visitors) request(to netip.AddrPort) error {
 	}); cerr != nil || err != nil {
 		return errors.Join(cerr, err)
 	}
-	if info.Total_retrans > 0 {
+	if info.Total_retrans > 0 && time.Since(began) > synTimeout {
 		return fmt.Errorf("%s: a SYN was lost", to)
 	}
 	if _, err := io.WriteString(c, "GET / HTTP/1.0\r\n\r\n"); err != nil {
