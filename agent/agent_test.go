@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -16,12 +15,12 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/listen"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/ingress/ingresstest"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
+	"github.com/shoalnet/shoal/internal/testkit/porttest"
 	"github.com/shoalnet/shoal/overlay/overlaytest"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/runtime"
@@ -61,25 +60,6 @@ func (l *leftTasks) Remove(_ context.Context, id string) error {
 func (*leftTasks) Events(context.Context) <-chan runtime.Event { return nil }
 func (*leftTasks) Faults() map[string]string                   { return nil }
 
-// freePort is a TCP and UDP port of 127.0.0.1 that nobody holds now.
-func freePort(t *testing.T) int {
-	t.Helper()
-	for range 50 {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		port := ln.Addr().(*net.TCPAddr).Port
-		err = listen.CheckUDP("gossip", netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(port)), "")
-		ln.Close()
-		if err == nil {
-			return port
-		}
-	}
-	t.Fatal("no free port")
-	return 0
-}
-
 // testAgent is an agent on fakes, with the API's clients.
 type testAgent struct {
 	t     *testing.T
@@ -92,7 +72,7 @@ type testAgent struct {
 
 func newAgent(t *testing.T, name string) *testAgent {
 	cfg := testConfig(t)
-	cfg.NodeName, cfg.ControlPort, cfg.GossipPort, cfg.AdvertiseAddr, cfg.Version = name, freePort(t), freePort(t), "127.0.0.1", "test"
+	cfg.NodeName, cfg.ControlPort, cfg.GossipPort, cfg.AdvertiseAddr, cfg.Version = name, porttest.Free(t), porttest.Free(t), "127.0.0.1", "test"
 	a := &testAgent{t: t, tasks: &leftTasks{}}
 	cfg.Runtime, cfg.Overlay, cfg.VIP, cfg.Ingress = a.tasks, overlaytest.NewFake(netip.MustParseAddr("127.0.0.1"), 1500), &viptest.Fake{}, ingresstest.NewFake()
 	cfg.Cleanup = func() error { return nil }
@@ -269,7 +249,7 @@ func TestAgentJoin(t *testing.T) {
 		t.Fatal(err)
 	}
 	token := tok.Msg.Token
-	free := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(freePort(t))).String()
+	free := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(porttest.Free(t))).String()
 	_, err = b.local.Join(ctx, connect.NewRequest(&shoalv1.JoinRequest{Remote: free, Token: token}))
 	if connect.CodeOf(err) != connect.CodeUnavailable || !strings.Contains(err.Error(), "no manager answers at "+free) {
 		t.Errorf("join of nobody: %v", err)

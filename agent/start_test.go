@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/internal/testkit/porttest"
 )
 
 func testConfig(t *testing.T) Config {
@@ -70,19 +71,11 @@ func TestDataDirIsLocked(t *testing.T) {
 // udpOnly takes a UDP port that nobody has by TCP, as another program on this
 // machine well may.
 func udpOnly(t *testing.T) net.PacketConn {
-	for range 100 {
-		udp, err := net.ListenPacket("udp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if tcp, err := net.Listen("tcp", udp.LocalAddr().String()); err == nil {
-			tcp.Close()
-			return udp
-		}
-		udp.Close()
+	udp, err := net.ListenPacket("udp", fmt.Sprint("127.0.0.1:", porttest.Free(t)))
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("no UDP port whose like by TCP is free")
-	return nil
+	return udp
 }
 
 // TestTakenPorts: the error names the port, who has it, and the flag.

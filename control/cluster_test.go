@@ -26,6 +26,7 @@ import (
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
+	"github.com/shoalnet/shoal/internal/testkit/porttest"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -122,11 +123,13 @@ func (n *simNode) start() {
 		}
 		n.node.ControlPort = n.link.lead(n.ln.Addr().String())
 	} else {
+		if n.node.ControlPort == 0 {
+			n.node.ControlPort = porttest.Free(n.t)
+		}
 		eventually(n.t, "listen on "+n.addr(), func() error {
 			n.ln, err = net.Listen("tcp", n.addr())
 			return err
 		})
-		n.node.ControlPort = n.ln.Addr().(*net.TCPAddr).Port
 	}
 	n.peer = peer.New(peer.Config{Credentials: credentials(n.t, n.root, n.node.ID, cmp.Or(n.shows, n.node.Role))})
 	httpConns, raftConns := n.peer.Listen(n.ln)

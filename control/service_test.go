@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"reflect"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/testkit/porttest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -103,8 +103,7 @@ func TestBadInput(t *testing.T) {
 	n.createService(svc("web", 0, "app"))
 	other := newNode(t, "other", spec.RoleWorker)
 	other.start()
-	gone := listen(t)
-	gone.Close()
+	gone := porttest.Free(t)
 	ctx := testCtx(t)
 	newNet := func(r *shoalv1.CreateNetworkRequest) func() error {
 		return func() error { _, err := n.ctl.CreateNetwork(ctx, connect.NewRequest(r)); return err }
@@ -274,7 +273,7 @@ func TestBadInput(t *testing.T) {
 		"join with a taken name":  {joins(func(i *shoalv1.NodeInfo) { i.Name = "node1" }, ""), exists, "--node-name"},
 		"join as a boss":          {joins(func(i *shoalv1.NodeInfo) { i.Role = "boss" }, ""), invalid, "boss"},
 		"join of another cluster": {joins(func(*shoalv1.NodeInfo) {}, "another"), precond, "another"},
-		"join out of reach":       {joins(func(i *shoalv1.NodeInfo) { i.ControlPort = int32(portOf(gone.Addr())) }, ""), precond, "--advertise-addr"},
+		"join out of reach":       {joins(func(i *shoalv1.NodeInfo) { i.ControlPort = int32(gone) }, ""), precond, "--advertise-addr"},
 		"report of a stranger": {func() error {
 			_, err := n.as("no-such", spec.RoleWorker).Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: "no-such"}))
 			return err
@@ -847,8 +846,6 @@ func TestFaults(t *testing.T) {
 	says()
 	expect("")
 }
-
-func portOf(a net.Addr) int { return a.(*net.TCPAddr).Port }
 
 // sameButIndex compares two snapshots apart from the index of the last command,
 // which refused ones move on, too.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -24,6 +23,7 @@ import (
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/internal/testkit/fleet"
+	"github.com/shoalnet/shoal/internal/testkit/porttest"
 	"github.com/shoalnet/shoal/runtime"
 )
 
@@ -70,30 +70,6 @@ func (w statusWriter) WriteHeader(code int) {
 
 var loopback = netip.MustParseAddr("127.0.0.1")
 
-// portsTried counts the ports that freePort has tried.
-var portsTried atomic.Int32
-
-// freePort returns a port of the loopback address that is free for TCP and UDP. It is below the ephemeral ports, so no
-// connection takes it before the agent does, and each process starts its search elsewhere.
-func freePort(t *testing.T) int {
-	t.Helper()
-	for range 100 {
-		port := 10000 + (os.Getpid()*100+int(portsTried.Add(1)))%10000
-		addr := netip.AddrPortFrom(loopback, uint16(port)).String()
-		tcp, err := net.Listen("tcp", addr)
-		if err != nil {
-			continue
-		}
-		tcp.Close()
-		if udp, err := net.ListenPacket("udp", addr); err == nil {
-			udp.Close()
-			return port
-		}
-	}
-	t.Fatal("no free port")
-	return 0
-}
-
 // newNode starts an agent that is in no cluster. A name also finds an object whose random ID starts with it, so the
 // names that a test expects to be missing have a hyphen or many letters.
 func newNode(t *testing.T, name string) *testNode {
@@ -102,7 +78,7 @@ func newNode(t *testing.T, name string) *testNode {
 	dir, err := os.MkdirTemp("", "api") // t.TempDir can be too long for a socket
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	cfg := fleet.Config{Dir: dir, Log: log, Images: boxRegistry{}, ControlPort: freePort(t), GossipPort: freePort(t)}
+	cfg := fleet.Config{Dir: dir, Log: log, Images: boxRegistry{}, ControlPort: porttest.Free(t), GossipPort: porttest.Free(t)}
 	agent, err := fleet.New(name, loopback, cfg)
 	must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
