@@ -20,6 +20,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/proxy/server"
 	"github.com/shoalnet/shoal/internal/proxy/wire"
+	"github.com/shoalnet/shoal/internal/testkit/porttest"
 )
 
 // peerRequests are sent to each server through each proxy. A request has its method and target, further header lines,
@@ -117,19 +118,24 @@ func (r peerRig) listen() net.Listener {
 // start runs the command that configure returns for a free address, and waits until that address answers.
 func (r peerRig) start(configure func(addr string) string) (addr string) {
 	r.Helper()
-	ln := r.listen()
-	addr = ln.Addr().String()
-	ln.Close()
+	addr = fmt.Sprint("127.0.0.1:", porttest.Free(r))
 	args := strings.Fields(configure(addr))
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir, cmd.SysProcAttr = r.dir, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	log, err := os.CreateTemp(r.dir, "output")
+	if err != nil {
+		r.Fatal(err)
+	}
+	defer log.Close()
+	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		r.Fatalf("%v: run 'make setup'", err)
 	}
 	r.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 	for end := time.Now().Add(slow(time.Minute)); !strings.HasPrefix(answerTo(addr, peerRequests["plain"]), "200"); {
 		if time.Sleep(20 * time.Millisecond); time.Now().After(end) {
-			r.Fatalf("%s doesn't answer", args)
+			output, _ := os.ReadFile(log.Name())
+			r.Fatalf("%s answers %s, and has printed:\n%s", args, answerTo(addr, peerRequests["plain"]), output)
 		}
 	}
 	return addr
@@ -164,7 +170,7 @@ func (r peerRig) proxies(name, to string) map[string]string {
 			"services: {s: {loadBalancer: {servers: [url: 'http://"+to+"']}}}}")
 		all["Traefik"] = r.start(func(addr string) string {
 			return traefik + " --global.checknewversion=false --global.sendanonymoususage=false --entrypoints.web.address=" + addr +
-				" --providers.file.filename=" + name + ".yml"
+				" --providers.file.watch=false --providers.file.filename=" + name + ".yml"
 		})
 	}
 	return all

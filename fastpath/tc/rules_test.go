@@ -199,7 +199,8 @@ func TestRulesAfterKill(t *testing.T) {
 func TestShortConnectionsSkipRules(t *testing.T) {
 	c := buildRuled(t, Lacks{})
 	l := c.listen6()
-	for to, most := range map[string]int{addrB: 1, addrB6: 1, addrVIP6: 3} {
+	most := map[string]int{addrB: 1, addrB6: 1, addrVIP6: 3}
+	for _, to := range []string{addrB, addrB6, addrVIP6} { // after the virtual IP, the client has no visits at its server
 		const n = 200
 		before := c.ruled("net1")
 		for range n {
@@ -212,7 +213,7 @@ func TestShortConnectionsSkipRules(t *testing.T) {
 			c.finish(server, client)
 			c.finish(client, server)
 		}
-		if seen := c.ruled("net1") - before; seen > most*n {
+		if seen := c.ruled("net1") - before; seen > most[to]*n {
 			t.Errorf("the rules saw %d packets of %d connections to %s", seen, n, to)
 		}
 	}
