@@ -133,9 +133,11 @@ func (w *Watcher) open(ctx context.Context) {
 		if err = stream.Err(); err == nil {
 			err = connect.NewError(connect.CodeUnavailable, errors.New("the leader closed the stream"))
 		}
-		select { // after the last answer was taken
-		case told <- watched{err: w.c.Explain(err)}:
+		end := watched{err: w.c.Explain(err)}
+		select {
+		case told <- end: // after the last answer was taken
 		case <-ctx.Done():
+			put(end) // for a call of Next with another context
 		}
 	}()
 }

@@ -118,6 +118,30 @@ func TestWatcherTellsTheLastAnswer(t *testing.T) {
 	}
 }
 
+// TestWatcherTellsTheEndOfAnEarlierContext: a stream ends with the context of the call that has opened it.
+func TestWatcherTellsTheEndOfAnEarlierContext(t *testing.T) {
+	f := newFakeAgentAs(t, func(a *fakeAgent) shoalv1connect.ControlHandler { return &watchedAgent{a, true} })
+	f.put("t1", "", spec.TaskRunning)
+	c := New(f.socket)
+	for range 20 {
+		w := c.Watch(&shoalv1.WatchRequest{Tasks: []string{"t1"}})
+		ctx, cancel := context.WithCancel(t.Context())
+		_, err := w.Next(ctx)
+		if cancel(); err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case m := <-w.told:
+			if m.err == nil {
+				t.Fatalf("got %v; want the end of the stream", m.resp)
+			}
+		case <-time.After(20 * time.Second):
+			t.Fatal("the end of the stream was not told")
+		}
+		w.Close()
+	}
+}
+
 // watchedAgent is a fakeAgent whose leader may be of a version that has Watch.
 type watchedAgent struct {
 	*fakeAgent
