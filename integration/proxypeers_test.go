@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -128,6 +129,9 @@ func (r peerRig) start(configure func(addr string) string) (addr string) {
 	}
 	defer log.Close()
 	cmd.Stdout, cmd.Stderr = log, log
+	// Pdeathsig is sent when the starting thread ends. Other tests end threads, so this test keeps its own.
+	runtime.LockOSThread()
+	r.Cleanup(runtime.UnlockOSThread)
 	if err := cmd.Start(); err != nil {
 		r.Fatalf("%v: run 'make setup'", err)
 	}
