@@ -210,6 +210,17 @@ func answerTo(addr string, request [3]string) string {
 		[][]string{h["Content-Type"], h["Content-Encoding"], h["Content-Range"], h["Location"], h["Set-Cookie"], h["Etag"]})
 }
 
+// referenceAnswer is answerTo for another proxy, and asks again after that proxy's own error. Traefik fails up to one
+// request in ten when the server closes its connection after each answer, as uWSGI does.
+func referenceAnswer(addr string, request [3]string) (answer string) {
+	for range 20 {
+		if answer = answerTo(addr, request); answer != "500" && answer != "502" {
+			break
+		}
+	}
+	return answer
+}
+
 // TestProxyLikeOthers sends the same requests through Shoal, nginx and Traefik to real servers.
 func TestProxyLikeOthers(t *testing.T) {
 	t.Parallel()
@@ -235,7 +246,11 @@ func TestProxyLikeOthers(t *testing.T) {
 		for what, request := range peerRequests {
 			ours := answerTo(proxies["Shoal"], request)
 			for proxy, addr := range proxies {
-				if theirs := answerTo(addr, request); theirs != ours && peerDifferences[proxy+": "+what] == "" {
+				ask := referenceAnswer
+				if proxy == "Shoal" {
+					ask = answerTo // Shoal gets no second try
+				}
+				if theirs := ask(addr, request); theirs != ours && peerDifferences[proxy+": "+what] == "" {
 					t.Errorf("%s, to %s:\nShoal: %s\n%s: %s", what, name, ours, proxy, theirs)
 				}
 			}
