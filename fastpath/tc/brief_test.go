@@ -33,6 +33,12 @@ func buildBusyLacking(t *testing.T, lacks Lacks) *cluster {
 	return c
 }
 
+// keepHalfClosed gives conntrack the time for half-closed connections that package vip gives it.
+func (w world) keepHalfClosed() {
+	w.Helper()
+	w.sh(`for n in 1 2; do ip netns exec @net$n sysctl -q net.netfilter.nf_conntrack_tcp_timeout_close_wait=%d; done`, minHalfClosed)
+}
+
 // finish closes one direction, and waits until the other side knows.
 func (w world) finish(from, to *net.TCPConn) {
 	w.Helper()
@@ -118,7 +124,7 @@ func TestShortConnections(t *testing.T) {
 // TestShortConnectionsThatLast: idle and half-closed connections are kept as long as by conntrack.
 func TestShortConnectionsThatLast(t *testing.T) {
 	c := buildBusy(t)
-	c.sh(`for n in 1 2; do ip netns exec @net$n sysctl -q net.netfilter.nf_conntrack_tcp_timeout_close_wait=%d; done`, minHalfClosed)
+	c.keepHalfClosed()
 
 	// The client gets no answer, and repeats its FIN. That is not the server's FIN.
 	c.sh(`ip netns exec @b nft 'add table ip deaf; add chain ip deaf c { type filter hook input priority 0; tcp flags fin numgen inc mod 100 < 2 drop; }'`)
@@ -143,6 +149,7 @@ func TestShortConnectionsThatLast(t *testing.T) {
 // speaks first, also where rules drop what conntrack finds invalid.
 func TestConntrackTakesOver(t *testing.T) {
 	c := buildBusy(t)
+	c.keepHalfClosed()
 	var pairs [4][2]*net.TCPConn
 	for i := range pairs {
 		client, server := c.connect(addrVIP)
@@ -160,7 +167,11 @@ func TestConntrackTakesOver(t *testing.T) {
 	for _, p := range pairs {
 		c.send(p[0], p[1], 1<<20)
 	}
-	c.kept("", idle-300, fiveDays)
+	// Conntrack has seen the FIN of a connection that took more than a second to get there.
+	c.kept("", minHalfClosed-300, fiveDays)
+	for _, client := range []*net.TCPConn{pairs[0][0], pairs[1][1]} {
+		c.kept(fmt.Sprint("--sport ", portOf(client)), idle-300, fiveDays)
+	}
 }
 
 // TestOnePortAgain: each connection from the same port is balanced anew, at once.
