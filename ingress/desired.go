@@ -17,7 +17,7 @@ import (
 // Desired returns what the View asks of this node's kernel. It is pure, total
 // (nonsense is left out, never a panic) and deterministic.
 func Desired(v *spec.View) State {
-	s := State{lent: map[any]bool{}}
+	s := State{lent: map[any]bool{}, further: map[further]bool{}}
 	self, ok := v.Peer(v.Self)
 	if !ok || self.Number < 1 || self.Number > spec.MaxNodes {
 		return s // and nothing is to be removed
@@ -227,6 +227,8 @@ func (b *builder) port(n *network, owner objects.Owner, p spec.Port, to netip.Ad
 		b.Add(o)
 	} else if b.owners[o.Key()] != owner || b.entered[o.Key()] == n || other.To == to {
 		return false
+	} else {
+		b.further[further{o.Key(), to}] = true
 	}
 	b.entered[o.Key()] = n
 	b.owners[o.Key()] = owner

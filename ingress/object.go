@@ -420,6 +420,8 @@ type State struct {
 	owners map[any]objects.Owner // wanted only, of ports
 	lent   map[any]bool          // wanted only, ports for which Lent is true
 
+	further map[further]bool // wanted only, see Keeps
+
 	tasks map[string][]string // wanted only, see Tasks
 
 	objects.Set[Object]
@@ -433,6 +435,16 @@ func (s State) Tasks(netns string) []string { return s.tasks[netns] }
 // container of another program: podman, for instance, holds the ports that it publishes itself. Or it is at a
 // floating address, which is the cluster's: programs keep the port at the node's own addresses.
 func (s State) Lent(p Port) bool { return s.lent[p.Key()] }
+
+// further is a port's target on a network of its service that the port doesn't lead to.
+type further struct {
+	port any
+	to   netip.AddrPort
+}
+
+// Keeps reports whether a wanted port keeps its connections to another target than its own. That is its service on a
+// network that the service is leaving.
+func (s State) Keeps(p Port, to netip.AddrPort) bool { return s.further[further{p.Key(), to}] }
 
 // making is the order in which one object needs the other.
 var making objects.Order[Object] = func(o Object) (rank int, place, text string) { return o.rank(), o.place(), o.String() }

@@ -78,8 +78,8 @@ func dropPort(os ...ingress.Port) error {
 
 // dropUntranslated deletes the entries of what was sent to ports of this
 // machine before they led to where they lead now. Without that, a UDP client
-// that keeps sending would be refused for ever.
-func dropUntranslated(os ...ingress.Port) error {
+// that keeps sending would be refused for ever. TCP connections that a port keeps are spared.
+func (d *Dataplane) dropUntranslated(os ...ingress.Port) error {
 	if len(os) == 0 {
 		return nil
 	}
@@ -97,9 +97,31 @@ func dropUntranslated(os ...ingress.Port) error {
 		return slices.ContainsFunc(by[portOf(f)], func(o ingress.Port) bool {
 			return (to == o.Addr || !o.Addr.IsValid() && local[to]) &&
 				(o.Protocol != spec.TCP || f.Reply.Src.Addr() != to) &&
-				f.Reply.Src != o.To
+				f.Reply.Src != o.To && !d.spare(o, f.Reply.Src)
 		})
 	})
+}
+
+// spare reports whether a port keeps a connection to its earlier target, and notes a virtual IP for dropSpared.
+func (d *Dataplane) spare(o ingress.Port, to netip.AddrPort) bool {
+	keeps := o.Protocol == spec.TCP && d.want.Keeps(o, to)
+	if keeps && !isOut(to.Addr()) {
+		d.spared[to.Addr()] = true
+	}
+	return keeps
+}
+
+// dropSpared ends the connections that ports have kept to a virtual IP. Their replicas have reset them by now, unless
+// their nodes have died.
+func (d *Dataplane) dropSpared(vip netip.Addr) error {
+	if !d.spared[vip] {
+		return nil
+	}
+	err := fam(vip.Is6()).dropFlows(func(f nft.Conn) bool { return f.Reply.Src.Addr() == vip && f.Orig.Dst.Addr() != vip })
+	if err == nil {
+		delete(d.spared, vip)
+	}
+	return err
 }
 
 // dropKept deletes the entries of what was sent to a port of an address before that was

@@ -74,6 +74,8 @@ type Dataplane struct {
 	holders map[int]bool  // numbers of the nodes that have served a floating address
 	want    ingress.State // of the last Observe
 	noRelay bool          // the device was absent, and hasn't been wanted since
+	// spared has the virtual IPs that ports have left, and keep connections to.
+	spared map[netip.Addr]bool
 	// prompts are the goroutines of promptOrphans. They end with prompting.
 	prompts    sync.WaitGroup
 	prompting  context.Context
@@ -89,7 +91,7 @@ func New(cfg Config) *Dataplane {
 	}
 	return &Dataplane{cfg: cfg, log: cfg.Log, table: ingress.TableName(cfg.Instance),
 		reserved: map[reservation]socket{}, names: map[string]string{}, read: map[string]*reading{},
-		settled: map[any]ingress.Object{}, holders: map[int]bool{}}
+		settled: map[any]ingress.Object{}, holders: map[int]bool{}, spared: map[netip.Addr]bool{}}
 }
 
 // Close releases the reserved ports. The Dataplane can be used again.
@@ -424,7 +426,7 @@ func (d *Dataplane) many(op ingress.Op) error {
 	if op.Verb == ingress.Delete {
 		return dropPort(ports...)
 	}
-	return dropUntranslated(ports...)
+	return d.dropUntranslated(ports...)
 }
 
 // batch is how many elements share a transaction: all are answered at once.
@@ -477,7 +479,7 @@ func (d *Dataplane) put(o ingress.Object) error {
 		if err != nil {
 			return err
 		}
-		return dropUntranslated(o)
+		return d.dropUntranslated(o)
 	case ingress.Table:
 		return netnsRules(o).Write()
 	case ingress.Node:
@@ -519,6 +521,9 @@ func (d *Dataplane) del(o ingress.Object) error {
 	case ingress.Route:
 		return delRoute(o)
 	case ingress.Private:
+		if err := d.dropSpared(o.Addr); err != nil {
+			return err
+		}
 		return famOf(o).remove(d.table, elem{set: setPrivate, key: o.Addr.AsSlice()})
 	case ingress.Kept:
 		if err := famOf(o).remove(d.table, keptElem(o)); err != nil {
