@@ -361,7 +361,7 @@ func (d *Dataplane) readsWires(c overlay.Change) bool {
 // were removed.
 func (d *Dataplane) compose(ctx context.Context) (gone map[string][]netip.Addr) {
 	var ticket uint64
-	d.progress.update(func(p *progress) { ticket = p.requested })
+	d.progress.update(func(p *progress) { ticket, d.made.leavers.applied = p.requested, slices.Clone(p.have) })
 	wakes, src := d.wakes.Load(), d.cfg.Sources
 	here, assigned, snap := src.Here(), src.Assigned(), d.gossip.Snapshot()
 	d.made.egresses = d.made.egresses.update(assigned, here.Sandboxes)
@@ -428,6 +428,11 @@ func (d *Dataplane) compose(ctx context.Context) (gone map[string][]netip.Addr) 
 			// which completes the tickets.
 			return
 		}
+		// Replicas leave a network when all nodes have confirmed a View, so the ports have to move first.
+		// A pass of these generations is still to come, and triggers the next View.
+		if p.moves = d.made.leavers.offered(gens); p.moves != nil {
+			return
+		}
 		p.composed, p.want, p.of = ticket, gens, sourced{wakes, assigned, snap.Rev, d.gossip}
 		p.pending = append(p.pending, appliedRev{snap.Rev, gens})
 	})
@@ -453,6 +458,9 @@ func (d *Dataplane) passed(plane int, pass reconcile.Pass) {
 	}
 	if rev := d.progress.passed(plane, pass.Gen); rev != 0 {
 		d.gossip.Applied(rev)
+	}
+	if d.progress.portsDue() {
+		d.Wake()
 	}
 }
 

@@ -22,6 +22,7 @@ type leavers struct {
 	services *spec.Catalog // of the last View, as the managers have them
 	networks []spec.Network
 	left     map[string]*leaver // by the service's ID
+	applied  generations        // of the planes' newest passes
 
 	// The last Catalogs that were derived, and what from.
 	moving, ruled derived
@@ -34,6 +35,11 @@ type leaver struct {
 	// from is set while its published ports leave a network for another, and vips are its virtual IPs there.
 	from *spec.Network
 	vips spec.VIPs
+	// moved: they lead to the new network already.
+	moved bool
+	// waits: the ports stay only until the planes have applied offered, the first View with replicas on the new network.
+	waits   bool
+	offered generations
 }
 
 // derived is a Catalog with other forms of some services.
@@ -88,10 +94,20 @@ func (l *leavers) leave(was, is *spec.Service) {
 		delete(l.left, was.ID)
 		return
 	}
-	if x.last = was; is == nil || is.Ingress == "" || x.from != nil && is.On(x.from.ID) {
+	if is == nil || is.Ingress != was.Ingress {
+		x.offered = nil
+	}
+	x.last = was
+	portless := is == nil || is.Ingress == ""
+	back := !portless && x.from != nil && is.On(x.from.ID)
+	if portless || back {
 		x.from = nil
-	} else if i := slices.IndexFunc(l.networks, func(n spec.Network) bool { return n.ID == was.Ingress }); i >= 0 && !is.On(was.Ingress) {
-		x.from, x.vips = new(l.networks[i]), spec.VIPs{Network: was.Ingress, Addrs: was.VIPsOn(was.Ingress)}
+	}
+	// In a rollback, ports that have moved must move again.
+	if !portless && !is.On(was.Ingress) && (!back || x.moved) {
+		if i := slices.IndexFunc(l.networks, func(n spec.Network) bool { return n.ID == was.Ingress }); i >= 0 {
+			x.from, x.vips = new(l.networks[i]), spec.VIPs{Network: was.Ingress, Addrs: was.VIPsOn(was.Ingress)}
+		}
 	}
 	if l.left == nil {
 		l.left = map[string]*leaver{}
@@ -106,6 +122,7 @@ func (l *leavers) keep(v *spec.View) (again bool) {
 	var promoted []*spec.Endpoint
 	for _, id := range slices.Sorted(maps.Keys(l.left)) {
 		x, is := l.left[id], l.services.Get(id)
+		x.waits = false
 		x.on = slices.DeleteFunc(x.on, func(a spec.NetworkAttachment) bool { return !hasTasks(v, id, a.Network) })
 		if x.from != nil && !slices.ContainsFunc(x.on, func(a spec.NetworkAttachment) bool { return a.Network == x.from.ID }) {
 			x.from, again = nil, true
@@ -115,7 +132,7 @@ func (l *leavers) keep(v *spec.View) (again bool) {
 			continue
 		}
 		if x.from != nil {
-			form, still := x.moving(is, v.AllEndpoints())
+			form, still := x.moving(is, v.AllEndpoints(), x.offered != nil && l.applied.reached(x.offered))
 			is, moving, promoted = form, append(moving, form), append(promoted, still...)
 		}
 		ruled = append(ruled, x.ruled(is))
@@ -137,6 +154,33 @@ func (l *leavers) keep(v *spec.View) (again bool) {
 	return again
 }
 
+// waits reports whether ports of the last View wait for the planes.
+func (l *leavers) waits() bool {
+	for _, x := range l.left {
+		if x.waits {
+			return true
+		}
+	}
+	return false
+}
+
+// offered notes that the planes have got the whole of the last View. It returns the generations at which the next ports
+// can move, or nil if none wait.
+func (l *leavers) offered(gens generations) (next generations) {
+	for _, x := range l.left {
+		if !x.waits {
+			continue
+		}
+		if x.offered == nil {
+			x.offered = gens
+		}
+		if next == nil || next.reached(x.offered) {
+			next = x.offered
+		}
+	}
+	return next
+}
+
 // hasTasks reports whether a service has tasks on a network.
 func hasTasks(v *spec.View, service, network string) bool {
 	return slices.ContainsFunc(v.AllEndpoints().Of(service), func(e *spec.Endpoint) bool { return e.Network == network }) ||
@@ -146,9 +190,9 @@ func hasTasks(v *spec.View, service, network string) bool {
 }
 
 // moving returns a service on both its old and its new network. Its ports lead to the old one while that has an active
-// endpoint. A replica drains there only after every node can reach it on the new one. still has such endpoints as active
-// ones, because the load balancer must not let go of them before the ports do.
-func (x *leaver) moving(is *spec.Service, endpoints *spec.Roster) (form *spec.Service, still []*spec.Endpoint) {
+// endpoint, and then until this node is ready on the new one. still has the endpoints that drain on the old network as
+// active ones, because the load balancer must not let go of them before the ports do.
+func (x *leaver) moving(is *spec.Service, endpoints *spec.Roster, ready bool) (form *spec.Service, still []*spec.Endpoint) {
 	s, old := *is, x.from.ID
 	stays := false
 	for _, e := range endpoints.Of(s.ID) {
@@ -167,7 +211,8 @@ func (x *leaver) moving(is *spec.Service, endpoints *spec.Roster) (form *spec.Se
 	if len(x.vips.Addrs) > 0 {
 		s.VIPs = append(slices.Clip(s.VIPs), x.vips)
 	}
-	if stays {
+	x.waits = !stays && !ready && len(still) > 0
+	if x.moved = !stays && !x.waits; !x.moved {
 		s.Version, s.Ingress, s.MoreIngress = s.Version|versionMoving, old, is.Ingresses()
 	} else {
 		s.Version, s.MoreIngress = s.Version|versionMoved, append(slices.Clip(s.MoreIngress), old)

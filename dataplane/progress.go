@@ -27,6 +27,7 @@ type progress struct {
 	unrouted unrouted
 	routed   bool
 	held     bool
+	moves    generations // at which ports can move to another network; nil: none wait
 }
 
 // sourced is what a View was composed of.
@@ -125,6 +126,16 @@ func (p *progress) routesMade(gen uint64) (release bool) {
 		}
 	})
 	return release
+}
+
+// portsDue reports, once, that the planes have come so far that ports can move.
+func (p *progress) portsDue() (due bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if due = p.moves != nil && p.have.reached(p.moves); due {
+		p.moves = nil
+	}
+	return due
 }
 
 // passed records a pass of a plane. It returns the newest gossip revision that all planes have
