@@ -154,16 +154,6 @@ func (l *leavers) keep(v *spec.View) (again bool) {
 	return again
 }
 
-// waits reports whether ports of the last View wait for the planes.
-func (l *leavers) waits() bool {
-	for _, x := range l.left {
-		if x.waits {
-			return true
-		}
-	}
-	return false
-}
-
 // offered notes that the planes have got the whole of the last View. It returns the generations at which the next ports
 // can move, or nil if none wait.
 func (l *leavers) offered(gens generations) (next generations) {

@@ -27,10 +27,11 @@ func TestPortsMoveAfterTheBalancer(t *testing.T) {
 	expect := func(when, network string, waits bool) {
 		t.Helper()
 		v := compose(in)
-		at := v.AllServices().Get("web").Ingress
-		if e := v.AllEndpoints().Find("t", at, "n2"); at != network || e.State != spec.EndpointActive || in.leavers.waits() != waits {
+		at, x := v.AllServices().Get("web").Ingress, in.leavers.left["web"]
+		waiting := x != nil && x.waits
+		if e := v.AllEndpoints().Find("t", at, "n2"); at != network || e.State != spec.EndpointActive || waiting != waits {
 			t.Fatalf("%s: the port leads to %s with a replica that is %s, waits %t; want %s, %t",
-				when, at, e.State, in.leavers.waits(), network, waits)
+				when, at, e.State, waiting, network, waits)
 		}
 	}
 
