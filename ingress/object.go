@@ -442,8 +442,8 @@ type further struct {
 	to   netip.AddrPort
 }
 
-// Keeps reports whether a wanted port keeps its connections to another target than its own. That is its service on a
-// network that the service is leaving.
+// Keeps reports whether a wanted port keeps its connections to another target than its own. That is its service on
+// another network, such as one that the service is leaving.
 func (s State) Keeps(p Port, to netip.AddrPort) bool { return s.further[further{p.Key(), to}] }
 
 // making is the order in which one object needs the other.
