@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -12,6 +13,9 @@ import (
 // LevelPaths is the feature level from which the managers know which nodes are cut off, follow all addresses of a
 // node, and rest the addresses that an absent node may remember.
 const LevelPaths = 15
+
+// levelRecall is the feature level from which a recalled replica keeps the cause.
+const levelRecall = 21
 
 // SetCutOff notes which nodes are cut off.
 type SetCutOff struct {
@@ -127,11 +131,24 @@ func (p *planner) recall(sv *servicePlan) (stopped bool) {
 		}
 		if n := p.s.nodes[sp.best.Node]; p.worse(n, sp.stale) ||
 			(sp.best.started == 0 || sp.best.started >= n.CutOff.Since) && p.betterPlace(sv, sp) {
-			p.stop(sp.best, "")
+			op := ScheduleOp{Kind: OpStop, Task: sp.best.ID, Version: sp.best.Version}
+			if p.s.level >= levelRecall {
+				op.Recall = "recalled because " + n.Name + " " + cutOffText(n)
+			}
+			p.op(op)
 			stopped = true
 		}
 	}
 	return stopped
+}
+
+// withRecall adds to the last status of a recalled replica why it was stopped. Its node doesn't know.
+func (t *task) withRecall(st spec.TaskStatus) spec.TaskStatus {
+	if t.recall != "" && st.State.Ended() {
+		st.Cause = cause.With(oldtext.Task(st.Cause, st.Message), cause.Note, t.recall)
+		st.Message = cause.Text(st.Cause)
+	}
+	return st
 }
 
 // betterPlace reports whether a slot's next task would go to a node that is less isolated than its present one.

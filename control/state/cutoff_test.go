@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -104,6 +105,38 @@ func TestReplicaIsRecalledFromANodeThatTurnsOutCutOff(t *testing.T) {
 	c.wantSpread(web, map[string]int{"a": 1})
 	c.wantVersions(web, map[string]int{"V=2": 1})
 	c.wantUpdate(web, spec.UpdateCompleted, "")
+
+	const why = "recalled because b has no data path to others"
+	recalled := c.s.Tasks(TaskFilter{Node: n[1].id})
+	if len(recalled) != 1 || !strings.HasSuffix(recalled[0].Status.Message, why) {
+		t.Errorf("b's replicas are %+v, want one with the message %q", recalled, why)
+	}
+}
+
+func TestEventOfARecallNamesTheCause(t *testing.T) {
+	for level, want := range map[int]string{
+		levelRecall - 1: "stopped before it started",
+		levelRecall:     "stopped before it started; recalled because b has no data path to others",
+	} {
+		c := newCluster(t)
+		c.join("a")
+		b := c.join("b")
+		c.must(Command{RaiseLevel: &RaiseLevel{Level: level}})
+		c.network("app", "10.7.0.0/24")
+		c.service(svcSpec("web", 2, "app"))
+		schedule := func() { ops, _ := Plan(c.s, c.now); c.must(Command{Schedule: &Schedule{Now: c.now, Ops: ops}}) }
+		schedule()
+		c.cut(b, false)
+		schedule()
+		why := cause.Progressf("stopped before it started")
+		c.s.TakeEvents()
+		c.must(Command{ReportTasks: &ReportTasks{Node: b.id, Now: c.now, Tasks: map[string]spec.TaskStatus{
+			c.s.Tasks(TaskFilter{Node: b.id})[0].ID: {State: spec.TaskShutdown, Message: cause.Text(why), Cause: why},
+		}}})
+		if events := c.s.TakeEvents(); len(events) != 1 || events[0].Attributes["message"] != want {
+			t.Errorf("level %d: the events are %+v, want one with the message %q", level, events, want)
+		}
+	}
 }
 
 func TestDrainWaitsForAReachableNode(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 20
+const Level = 21
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -50,6 +50,7 @@ var Levels = []string{
 	18: "addresses that stay with their slots; networks with multicast",
 	19: "networks on the LAN; backends outside of the cluster",
 	20: "the mesh; encryption for networks and clusters that exist",
+	21: "the cause of a replica's recall from a node that is cut off",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.

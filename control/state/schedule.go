@@ -43,6 +43,8 @@ type ScheduleOp struct {
 	Canary bool `json:"canary,omitempty" level:"11"`
 	// Cause is that of Message.
 	Cause spec.Cause `json:"cause,omitzero" level:"13"`
+	// Recall says why a replica is taken off its node.
+	Recall string `json:"recall,omitempty" level:"21"`
 }
 
 // String is for logs.
@@ -136,6 +138,7 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 		if t.Desired != spec.DesiredRunning {
 			return false
 		}
+		t.recall = op.Recall
 		s.end(t, spec.DesiredShutdown)
 		return true
 	case OpLost:

@@ -76,6 +76,7 @@ type taskSnapshot struct {
 	Was     spec.TaskState `json:"was"`
 	Volumes taskVolumes    `json:"volumes,omitzero" level:"8"`
 	Asked   []spec.Port    `json:"asked,omitempty" level:"10"`
+	Recall  string         `json:"recall,omitempty" level:"21"`
 }
 
 // Snapshot returns the whole state. States that the same log led to give the
@@ -125,7 +126,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	if err == nil {
 		tasks := slices.SortedFunc(maps.Values(s.tasks), func(a, b *task) int { return cmp.Compare(a.seq, b.seq) })
 		parts, err = fillList(parts, "tasks", tasks, func(t *task) any {
-			return &taskSnapshot{t.whole(), t.seq, t.rev, t.started, t.ended, t.was, t.volumes, t.asked}
+			return &taskSnapshot{t.whole(), t.seq, t.rev, t.started, t.ended, t.was, t.volumes, t.asked, t.recall}
 		})
 	}
 	if err != nil {
@@ -297,7 +298,7 @@ func restore(b []byte) (*State, error) {
 	}
 	for _, ts := range in.Tasks {
 		t := &task{taskRecord: recordOf(ts.Task), seq: ts.Seq, rev: ts.Rev, started: ts.Started, ended: ts.Ended,
-			was: ts.Was, volumes: ts.Volumes, asked: ts.Asked}
+			was: ts.Was, volumes: ts.Volumes, asked: ts.Asked, recall: ts.Recall}
 		if s.tasks[t.ID] != nil || t.seq > s.seq {
 			return nil, fmt.Errorf("task %s is duplicated, or its number %d is beyond the last one", t.Name, t.seq)
 		}

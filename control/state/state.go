@@ -114,6 +114,7 @@ type task struct {
 	heard   uint64         // index at which its node's word was the newer one of its runs; not in a snapshot, after which all is told anew
 	volumes taskVolumes
 	asked   []spec.Port // Ports as they were asked for, if some have no number
+	recall  string      // why it was taken off its node; empty: it wasn't
 }
 
 type node struct {

@@ -311,6 +311,7 @@ func (s *State) report(t *task, st spec.TaskStatus, now int64) {
 	if len(st.Message) > maxMessage {
 		st.Message = strings.ToValidUTF8(st.Message[:maxMessage], "") + "…"
 	}
+	st = t.withRecall(st)
 	if hasRun(st) {
 		s.volumes.open(t)
 	}
