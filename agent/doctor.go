@@ -53,6 +53,7 @@ func (m *member) checks() []doctor.Check {
 		checks.PlainNames,
 		checks.Subnets(cfg.HostRoutes),
 		m.paths.CheckMTU,
+		m.paths.CheckCards,
 		m.addresses.Check,
 		checks.Resolvers(m.dns.FailedResolvers),
 		m.claims.Check,

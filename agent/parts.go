@@ -70,6 +70,7 @@ func (m *member) buildControl() {
 	m.fwd = control.NewForwarder(control.ForwarderConfig{
 		NodeID: id.NodeID, Peer: m.peer, Managers: m.directory.ManagerAddrs, Log: m.log,
 		Patience: func(usual time.Duration) time.Duration { return m.assigned.Get().Patience(usual) },
+		Fault:    func() error { return m.manager.Fault() },
 	})
 	m.byID = &http.Client{Transport: m.directory.PerRun(m.peer.NodesBy(m.directory.ControlAddr).Transport)}
 	// By way of the agent's own socket, as every other client: the forwarder
@@ -136,6 +137,8 @@ func (m *member) buildNetwork(id identity.Identity) {
 			m.encryption.Observed()
 			if plane == "lan" {
 				m.lans.Passed()
+			} else if plane == "overlay" && !p.Spared {
+				m.paths.Observed()
 			}
 		},
 	})
@@ -150,7 +153,7 @@ func (m *member) buildNetwork(id identity.Identity) {
 	})
 	m.paths = paths.New(paths.Config{
 		Instance: m.cfg.Instance, Self: m.self.Get, View: m.data.View, Failed: m.data.Overlay.Failed,
-		Announce:   m.g.SetPath,
+		Announce: m.g.SetPath, Reread: m.data.Overlay.Wake, VolatileDir: m.cfg.VolatileDir,
 		OpenProber: m.cfg.OpenProber, UnderlayMTU: m.cfg.UnderlayMTU, UnderlayDevices: m.cfg.UnderlayDevices,
 		Unheard: m.cfg.Unheard, EncryptionPort: m.cfg.EncryptionPort, Log: m.log,
 		Changed: func() { m.data.Wake(); m.reports.Wake() },
@@ -165,7 +168,7 @@ func (m *member) buildNetwork(id identity.Identity) {
 	})
 	m.encryption = encryption.New(encryption.Config{
 		EncryptionPort: m.cfg.EncryptionPort, WireGuard: m.cfg.WireGuard, WireGuardInstalled: m.cfg.WireGuardInstalled,
-		Unheard: m.cfg.Unheard, All: id.Cluster.Encrypt, InMesh: id.InMesh(), Overlay: m.data.Overlay, Changed: m.reports.Wake,
+		Unheard: m.paths.Unheard, All: id.Cluster.Encrypt, InMesh: id.InMesh(), Overlay: m.data.Overlay, Changed: m.reports.Wake,
 		Keys:          func() spec.Encryption { return m.assigned.Get().Encryption() },
 		WireGuardKind: m.cfg.WireGuardKind, View: m.data.View, OpenProber: encryption.Opens(m.cfg.OpenProber), Bypass: m.data.BypassFailed,
 	})

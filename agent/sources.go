@@ -21,7 +21,7 @@ func (m sources) Here() dataplane.Here {
 	id, keys := m.self.Get(), m.assigned.Get().Encryption()
 	port := m.encryption.Port(keys)
 	return dataplane.Here{
-		Underlay:   spec.Underlay{Addr: id.DataPath(), VXLANPort: id.Cluster.DataPathPort, EncryptionPort: port},
+		Underlay:   spec.Underlay{Addr: id.DataPath(), VXLANPort: id.Cluster.DataPathPort, EncryptionPort: port, NoOffload: m.paths.NoOffload()},
 		Encryption: keys, EncryptAll: id.Cluster.Encrypt,
 		Agent:     dataplane.AgentPorts(id.ListenAddr, id.ControlPort, id.GossipPort),
 		Sandboxes: sandboxes, Adopted: adopted,

@@ -55,7 +55,9 @@ type ForwarderConfig struct {
 	// Patience returns how long to wait for a manager, or before the next try, instead of the usual
 	// time. nil: the usual time.
 	Patience func(usual time.Duration) time.Duration
-	Log      *slog.Logger
+	// Fault returns why this node's manager doesn't run. It may be nil.
+	Fault func() error
+	Log   *slog.Logger
 }
 
 // Forwarder serves the Control service on any node: it answers where the leader
@@ -235,6 +237,11 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	msg := fmt.Errorf("the cluster has no leader: check that most managers are running and can reach each other")
+	if m, _ := f.local(); m == nil && f.cfg.Fault != nil {
+		if err := f.cfg.Fault(); err != nil {
+			msg = fmt.Errorf("the cluster has no leader: %w", err)
+		}
+	}
 	if len(silent) > 0 {
 		msg = fmt.Errorf("%w; unreachable: %s", msg, strings.Join(silent, ", "))
 	}

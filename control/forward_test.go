@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -584,4 +585,18 @@ func TestForwarderLeaderLosesItself(t *testing.T) {
 	}
 	close(stop)
 	<-done
+}
+
+func TestLockedManagerNamesItsLock(t *testing.T) {
+	t.Parallel()
+	p := peer.New(peer.Config{Credentials: credentials(t, testRoot, spec.NewID(), spec.RoleManager)})
+	t.Cleanup(p.Close)
+	f := NewForwarder(ForwarderConfig{Peer: p, Managers: func() []string { return nil }, Wait: time.Millisecond,
+		Fault: func() error { return LockedError{} }})
+	w := httptest.NewRecorder()
+	local := peer.WithCaller(t.Context(), peer.Caller{Kind: peer.Local})
+	f.ServeHTTP(w, httptest.NewRequestWithContext(local, http.MethodPost, shoalv1connect.ControlListServicesProcedure, nil))
+	if want := "the cluster has no leader: this manager is locked: unlock it with 'shoal unlock'"; !strings.Contains(w.Body.String(), want) {
+		t.Errorf("the answer is %s, want %q", w.Body, want)
+	}
 }

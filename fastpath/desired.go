@@ -29,6 +29,8 @@ type State struct {
 	Networks []Network // by Netns
 	// Underlay is where this node receives VXLAN, if a network may use the host bypass.
 	Underlay netip.AddrPort
+	// NoOffload (wanted only) is that of spec.Underlay. The host bypass leaves checksums to the card, so it can't send then.
+	NoOffload bool
 	// Fault (observed only) says what is wrong with the programs on Underlay's device.
 	Fault string
 }
@@ -54,7 +56,7 @@ type Network struct {
 
 // Desired returns what a View asks of this node's kernel.
 func Desired(v *spec.View) State {
-	var s State
+	s := State{NoOffload: v.Underlay.NoOffload}
 	for _, n := range v.Networks {
 		w := Network{Netns: spec.OverlayNetns(v.Instance, n), Name: n.Name, Fast: Eligible(n), Policed: v.Policed(n.ID), Sockets: maySocket(n)}
 		// The bypass sends plain text, and needs the egress link.

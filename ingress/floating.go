@@ -32,12 +32,13 @@ type Floating struct {
 
 // Relay is the device RelayDev, with its addresses and routes.
 type Relay struct {
-	Number int // of this node
-	VNI    uint32
-	Local  netip.Addr // source of its packets; zero: that of the route
-	Port   int        // UDP
-	V6     bool       // it carries IPv6, too
-	Fault  string
+	Number    int // of this node
+	VNI       uint32
+	Local     netip.Addr // source of its packets; zero: that of the route
+	Port      int        // UDP
+	V6        bool       // it carries IPv6, too
+	NoOffload bool       // see spec.Underlay
+	Fault     string
 }
 
 // Hop is another node as a neighbour on the Relay.
@@ -171,7 +172,7 @@ func (b *builder) floating() {
 	if relays != nil {
 		o := Relay{Number: b.self.Number, VNI: network.WireVNI(), Port: b.v.Underlay.VXLANPort, V6: v6}
 		if !network.Encrypted {
-			o.Local = b.v.Underlay.Addr
+			o.Local, o.NoOffload = b.v.Underlay.Addr, b.v.Underlay.NoOffload
 		}
 		b.Add(o)
 	}

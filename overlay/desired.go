@@ -135,8 +135,10 @@ func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network) *network 
 	}
 
 	if sn.Driver != spec.DriverBridge {
+		// No card sees what WireGuard carries, and the probes switch their own device.
+		noOffload := v.Underlay.NoOffload && !sn.SendsEncrypted() && sn.ID != spec.PathNetwork.ID
 		s.Add(VXLAN{Netns: n.ns, Network: n.ID, VNI: n.WireVNI(), Local: source(v, sn), Port: v.Underlay.VXLANPort,
-			MAC: spec.VTEPMAC(self.Number).String(), MTU: n.mtu, Less: n.less})
+			MAC: spec.VTEPMAC(self.Number).String(), MTU: n.mtu, Less: n.less, NoOffload: noOffload})
 		s.devSysctls(n.ns, VXLANDev)
 		// Errors that another node's ovns reports come from the gateway address,
 		// which is a local address here as well.

@@ -148,16 +148,17 @@ type Guard struct {
 
 // VXLAN is the vxlan device of an ovns.
 type VXLAN struct {
-	Netns   string
-	Network string     // ID
-	VNI     uint32     // RFC 7348
-	Local   netip.Addr // source address of its packets; invalid: the kernel's choice
-	Port    int        // UDP
-	MAC     string
-	MTU     int    // bytes; wanted: 0 for the underlay's less the overhead
-	Less    int    // wanted only: bytes that the overhead is more than State.Overhead
-	Fault   string // observed only: mendable in place
-	Broken  bool   // observed only: must be made anew
+	Netns     string
+	Network   string     // ID
+	VNI       uint32     // RFC 7348
+	Local     netip.Addr // source address of its packets; invalid: the kernel's choice
+	Port      int        // UDP
+	MAC       string
+	MTU       int    // bytes; wanted: 0 for the underlay's less the overhead
+	Less      int    // wanted only: bytes that the overhead is more than State.Overhead
+	NoOffload bool   // see spec.Underlay
+	Fault     string // observed only: mendable in place
+	Broken    bool   // observed only: must be made anew
 }
 
 // Egress is the veth pair between an ovns and the host's namespace.
@@ -492,7 +493,11 @@ func (o Filter) String() string {
 }
 func (o Guard) String() string { return fmt.Sprintf("guard %s on %s", o.Addr, o.Dev) }
 func (o VXLAN) String() string {
-	return fmt.Sprintf("device %s vxlan id %d local %s dstport %d mac %s mtu %s of network %s%s%s", VXLANDev, o.VNI, o.Local, o.Port, o.MAC, mtu(o.MTU), o.Network, fault(o.Fault), broken(o.Broken))
+	offloads := ""
+	if o.NoOffload {
+		offloads = " without offloads"
+	}
+	return fmt.Sprintf("device %s vxlan id %d local %s dstport %d mac %s mtu %s%s of network %s%s%s", VXLANDev, o.VNI, o.Local, o.Port, o.MAC, mtu(o.MTU), offloads, o.Network, fault(o.Fault), broken(o.Broken))
 }
 func (o Egress) String() string {
 	return fmt.Sprintf("device %s veth %s on the host mtu %s of network %s%s%s", OutDev, o.Dev, mtu(o.MTU), o.Network, fault(o.Fault), broken(o.Broken))

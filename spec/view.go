@@ -149,6 +149,8 @@ type Underlay struct {
 	MTU       int        // bytes, of the link that has Addr; 0: found by the overlay
 	// EncryptionPort is the first of two UDP ports for WireGuard; 0: the node has no WireGuard.
 	EncryptionPort int
+	// NoOffload is set if the node's card spoils a tunnel's packets that it is asked to sum up or to split.
+	NoOffload bool
 }
 
 // NetnsDir holds the namespaces that "ip netns" knows (ip-netns(8)).

@@ -10,6 +10,7 @@ import (
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // No node's kernel knows what the network between the nodes drops. Probes find that out.
@@ -42,7 +43,7 @@ func (c Cluster) probe(ctx context.Context, l leg) *findings.Finding {
 	if !known && !l.encrypted && c.unreached(l.from, l.to) {
 		f = findings.Blocked(c.nodeName(l.from), c.nodeName(l.to), "VXLAN, by default 4789/udp")
 	}
-	if f != nil {
+	if f != nil && f.Kind != findings.Offload {
 		c.probes.failed++
 	}
 	c.probes.of[l] = f
@@ -67,17 +68,23 @@ func (c Cluster) cross(ctx context.Context, p *Path, l leg, req *shoalv1.TraceRe
 		return true // resp names the rule or device
 	}
 	f := c.probe(ctx, l)
+	if f == nil && !l.encrypted { // each node can only try its own card
+		if back := c.probe(ctx, leg{from: l.to, to: l.from}); back.GetKind() == findings.TCP || back.GetKind() == findings.Offload {
+			f = back
+		}
+	}
 	if f == nil {
 		return true
+	}
+	if f.Kind == findings.TCP && req.Protocol == spec.TCP {
+		c.lose(p, l, req, f, cause.TCPStalls)
+		return false
 	}
 	if f.Kind != findings.Path {
 		p.Warning, p.Hint = f.Message, f.Hint
 		return true
 	}
-	p.To, p.Warning = c.owner(req.Dst, c.nodeName(l.to)), ""
-	p.Verdict, p.Hint = "lost: "+f.Message, f.Hint
-	p.Cause = cause.New(cause.PathBlocked, cause.Nodes, cause.List(c.nodeName(l.from), c.nodeName(l.to)))
-	p.Steps = append(p.Steps, Step{Node: c.nodeName(l.from), Where: "host", At: "probe", Text: "no answer from " + c.nodeName(l.to)})
+	c.lose(p, l, req, f, cause.PathBlocked)
 
 	// The way there is open on both nodes, but a firewall of theirs may drop the replies.
 	t := req.Tunnel
@@ -98,6 +105,14 @@ func (c Cluster) cross(ctx context.Context, p *Path, l leg, req *shoalv1.TraceRe
 		}
 	}
 	return false
+}
+
+// lose ends a path on a leg, for the reason that a probe has found.
+func (c Cluster) lose(p *Path, l leg, req *shoalv1.TraceRequest, f *findings.Finding, code string) {
+	p.To, p.Warning = c.owner(req.Dst, c.nodeName(l.to)), ""
+	p.Verdict, p.Hint = "lost: "+f.Message, f.Hint
+	p.Cause = cause.New(code, cause.Nodes, cause.List(c.nodeName(l.from), c.nodeName(l.to)))
+	p.Steps = append(p.Steps, Step{Node: c.nodeName(l.from), Where: "host", At: "probe", Text: "no answer from " + c.nodeName(l.to)})
 }
 
 // avoided warns of a replica of a service that the load balancer of a node skips, because the path to it is blocked.

@@ -50,7 +50,7 @@ func (d *Dataplane) StandsBack() []string {
 }
 
 // allowed returns what the programs may do on the underlay's device now, and why not more.
-func (d *Dataplane) allowed() (underlay, *obstacles) {
+func (d *Dataplane) allowed(noOffload bool) (underlay, *obstacles) {
 	u, o := d.host.underlay, d.host.obstacles
 	if u.index != 0 {
 		// The kernel sends no notices of programs, and those of tables don't name the hooks.
@@ -64,6 +64,9 @@ func (d *Dataplane) allowed() (underlay, *obstacles) {
 		})
 		if err != nil {
 			o = o.or(unreadable(err))
+		}
+		if noOffload {
+			o.send = "device " + u.name + " spoils offloaded packets"
 		}
 		u.maySend, u.mayReceive = o.send == "", o.receive == ""
 		o.send = cmp.Or(o.send, d.treatment()) // the programs see to this themselves

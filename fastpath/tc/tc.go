@@ -139,7 +139,7 @@ func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastp
 	if err := errors.Join(d.share(), d.readHost(addr)); err != nil {
 		return out, err
 	}
-	d.underlay, d.why = d.allowed()
+	d.underlay, d.why = d.allowed(want.NoOffload)
 	if out.Underlay = want.Underlay; !d.attached.is(d.underlay) {
 		out.Fault = "the programs on the underlay's device differ"
 	} else {

@@ -483,6 +483,14 @@ func TestFloatingRepairs(t *testing.T) {
 		}
 		converge(t, target, want)
 	}
+	for _, state := range []string{"off", "on"} {
+		v := n.view()
+		v.Underlay.NoOffload = state == "off"
+		converge(t, ingress.Target{Dataplane: n.ingress}, ingress.Desired(v))
+		if out := run(t, "%sethtool -k %s", host, dev); !strings.Contains(out, "tx-checksumming: "+state) {
+			t.Errorf("the relay's offloads should be %s:\n%s", state, out)
+		}
+	}
 	serve(t, l.client, 9000, "partner")
 	expect(t, n.taskNetns(), "tcp4", client.String(), 9000, []string{"partner"}, public.Addrs[0].String())
 

@@ -135,6 +135,8 @@ func relayFault(vx *netlink.Vxlan, o ingress.Relay) (string, error) {
 		return "it is down", nil
 	case vx.Alias != relayAlias || vx.MTU != relayMTU || !bytes.Equal(vx.HardwareAddr, spec.VTEPMAC(o.Number)):
 		return "its properties differ", nil
+	case nl.NoOffload(vx) != o.NoOffload || o.NoOffload && nl.CheckNoOffload(vx) != nil:
+		return "its offloads differ", nil
 	}
 	for key, value := range relaySettings(o) {
 		if v, err := nl.Sysctl(key); err != nil || v != value {
@@ -215,7 +217,7 @@ func putRelay(o ingress.Relay) error {
 			return fmt.Errorf("create device %s with VNI %d on UDP port %d: %w", vx.Name, o.VNI, o.Port, err)
 		}
 	}
-	errs := []error{netlink.LinkSetAlias(vx, relayAlias), netlink.LinkSetMTU(vx, relayMTU)}
+	errs := []error{netlink.LinkSetAlias(vx, relayAlias), netlink.LinkSetMTU(vx, relayMTU), nl.SetNoOffload(vx, o.NoOffload)}
 	if mac := spec.VTEPMAC(o.Number); !bytes.Equal(vx.HardwareAddr, mac) {
 		errs = append(errs, netlink.LinkSetHardwareAddr(vx, mac))
 	}

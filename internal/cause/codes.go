@@ -47,6 +47,8 @@ const (
 	TunnelsSilent   = "tunnels-silent"   // Nodes that don't answer by WireGuard
 	NoWay           = "no-way"           // Nodes that the mesh has no way to
 	ShortPaths      = "short-paths"      // Node, Nodes, Size, MTU
+	TCPStalls       = "tcp-stalls"       // Node, Nodes: TCP fails between them, while echoes pass
+	BadOffload      = "bad-offload"      // Node: its card spoils offloaded packets
 	PortBlocked     = "port-blocked"     // Port
 	Alone           = "alone"            // no other node responds
 	SetupFailed     = "setup-failed"     // Detail: the plane

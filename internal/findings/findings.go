@@ -23,6 +23,8 @@ const (
 	Path     = "path"     // packets between two nodes are lost
 	MTU      = "mtu"      // long packets between two nodes are lost
 	Loss     = "loss"     // some packets between two nodes are lost
+	TCP      = "tcp"      // TCP between two nodes fails, while echoes pass
+	Offload  = "offload"  // a node avoids its card's offloads
 
 	CutOff = "cut-off" // other nodes can't reach the task's node
 	Rule   = "rule"    // a rule names a published port in place of its target

@@ -67,14 +67,14 @@ func BrokenPaths(nodes []*shoalv1.NodeInfo, found []Finding) []BrokenPath {
 	for _, check := range []struct {
 		code, what string
 		plain      bool
-	}{{cause.TunnelsSilent, "Blocked", false}, {cause.ShortPaths, "Long packets are lost", true}} {
+	}{{cause.TunnelsSilent, "Blocked", false}, {cause.ShortPaths, "Long packets are lost", true}, {cause.TCPStalls, "TCP fails", true}} {
 		for _, f := range found {
 			if f.why.Code != check.code {
 				continue
 			}
 			for _, other := range cause.NodesOf(f.why) {
 				if isNode[other] && other != f.node {
-					out = append(out, BrokenPath{f.node, other, check.what, check.plain, true})
+					out = append(out, BrokenPath{f.node, other, check.what, check.plain, check.code != cause.TCPStalls})
 				}
 			}
 		}

@@ -101,6 +101,7 @@ func Run(t *testing.T, world func(t *testing.T, v6 bool) World) {
 	t.Run("move", func(t *testing.T) { move(t, world(t, false)) })
 	t.Run("path MTU", func(t *testing.T) { pathMTU(t, world(t, false)) })
 	t.Run("path MTU, both families", func(t *testing.T) { pathMTU(t, world(t, true)) })
+	t.Run("offloads", func(t *testing.T) { offloads(t, world(t, false)) })
 	t.Run("replace", func(t *testing.T) { replace(t, world(t, false)) })
 	t.Run("sandbox", func(t *testing.T) { sandbox(t, world(t, false)) })
 	t.Run("foreign", func(t *testing.T) { foreign(t, world(t, false)) })
@@ -245,6 +246,28 @@ func replace(t *testing.T, w World) {
 	}
 	if ops := Plan(t, d, overlay.Desired(v)); len(ops) != 0 {
 		t.Fatalf("another MTU: one pass leaves %d operations, such as %s", len(ops), ops[0])
+	}
+}
+
+// offloads: turning them off and on changes the networks' VXLAN devices in place, and nothing else.
+func offloads(t *testing.T, w World) {
+	v := w.View()
+	d := w.Dataplane()
+	Converge(t, d, overlay.Desired(v))
+	for _, off := range []bool{true, false} {
+		v.Underlay.NoOffload = off
+		ops, err := Pass(t, d, overlay.Desired(v))
+		if err != nil || len(ops) == 0 {
+			t.Fatalf("NoOffload %t: %d operations: %v", off, len(ops), err)
+		}
+		for _, op := range ops {
+			if o, ok := op.Target.(overlay.VXLAN); !ok || op.Replace || o.NoOffload != off || o.Network == spec.PathNetwork.ID {
+				t.Errorf("NoOffload %t: %s", off, op)
+			}
+		}
+		if ops := Plan(t, d, overlay.Desired(v)); len(ops) != 0 {
+			t.Fatalf("NoOffload %t: one pass leaves %d operations, such as %s", off, len(ops), ops[0])
+		}
 	}
 }
 

@@ -266,6 +266,11 @@ func (d *Dataplane) putVXLAN(ctx context.Context, o overlay.VXLAN, replace bool)
 	if err := d.putSource(o, l); err != nil {
 		return err
 	}
+	if o.NoOffload || nl.NoOffload(l) {
+		if err := d.do(o.Netns, func() error { return nl.SetNoOffload(l, o.NoOffload) }); err != nil {
+			return err
+		}
+	}
 	d.prepareFastPath(ov, l)
 	err = ov.mend(l, o.MTU, o.MAC)
 	if errors.Is(err, unix.EADDRINUSE) {

@@ -451,7 +451,7 @@ func (d *Dataplane) observeDevices(have *overlay.State, want overlay.State, snap
 				}
 			}
 			if name == overlay.VXLANDev && l.Type() == "vxlan" && !oursLink(l) {
-				o := observeVXLAN(n, l, want)
+				o := d.observeVXLAN(n, l, want)
 				o.Network, o.Fault = n.Network, "has lost its alias"
 				have.Add(o)
 				continue
@@ -464,7 +464,7 @@ func (d *Dataplane) observeDevices(have *overlay.State, want overlay.State, snap
 			case strings.HasPrefix(name, overlay.TempPrefix):
 				have.Add(overlay.Stray{Netns: n.Netns, Dev: name})
 			case name == overlay.VXLANDev:
-				have.Add(observeVXLAN(n, l, want))
+				have.Add(d.observeVXLAN(n, l, want))
 			case !isPort && name != overlay.OutDev:
 				have.Add(overlay.Stray{Netns: n.Netns, Dev: name})
 			case isPort:
@@ -536,7 +536,7 @@ func pairState(near, far netlink.Link, nearMAC string) (mtu int, fault string) {
 	return mtu, fault
 }
 
-func observeVXLAN(n overlay.Namespace, l netlink.Link, want overlay.State) overlay.VXLAN {
+func (d *Dataplane) observeVXLAN(n overlay.Namespace, l netlink.Link, want overlay.State) overlay.VXLAN {
 	a := l.Attrs()
 	o := overlay.VXLAN{Netns: n.Netns, Network: strings.TrimPrefix(a.Alias, networkMarkPrefix), MAC: a.HardwareAddr.String(), MTU: a.MTU}
 	v, ok := l.(*netlink.Vxlan)
@@ -550,6 +550,11 @@ func observeVXLAN(n overlay.Namespace, l netlink.Link, want overlay.State) overl
 	}
 	// Learning would let any packet from the underlay move a node's MAC.
 	o.Broken = v.Learning || v.FlowBased || v.Proxy || v.RSC || v.L2miss || v.L3miss || v.TTL != 0 || v.TOS != 0 || len(v.Group) > 0 || v.VtepDevIndex != 0
+	if o.NoOffload = nl.NoOffload(l); o.NoOffload {
+		if err := d.do(n.Netns, func() error { return nl.CheckNoOffload(l) }); err != nil {
+			o.Fault = err.Error()
+		}
+	}
 	if a.Flags&net.FlagUp == 0 {
 		o.Fault = "down"
 	}

@@ -21,6 +21,8 @@ type Prober struct {
 	netns    string
 	dev, ino uint64 // of the namespace that the socket is in
 	id       uint16 // of its echoes, among those of all sockets of the namespace
+
+	stopServing func() // nil: it serves no probes of TCP
 }
 
 // ErrGone: the namespace of a Prober was removed, or made anew. The Prober has to be
@@ -103,8 +105,13 @@ func (p *Prober) Read(echoed func(from netip.Addr, seq uint16)) error {
 	}
 }
 
-// Close closes the socket.
-func (p *Prober) Close() error { return unix.Close(p.fd) }
+// Close closes the sockets.
+func (p *Prober) Close() error {
+	if p.stopServing != nil {
+		p.stopServing()
+	}
+	return unix.Close(p.fd)
+}
 
 // echo is an ICMP echo request (RFC 792) of at least size bytes.
 func echo(id, seq uint16, size int) []byte {

@@ -10,7 +10,7 @@ import (
 )
 
 // needAddress are the checks that fail when the node has lost its address.
-var needAddress = []string{"managers", "gossip", "paths", "mtu", "encryption", "addresses", "overlay", "vip", "ingress",
+var needAddress = []string{"managers", "gossip", "paths", "mtu", "offload", "encryption", "addresses", "overlay", "vip", "ingress",
 	"policy", "fastpath", "sockets", "multicast", "lan", "backends", "proxy", "ports", "services", "resolvers", "firewall"}
 
 // found is a warning or a problem.

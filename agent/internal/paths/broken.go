@@ -92,21 +92,3 @@ func essential(f *reconcile.Failure) bool {
 	op, ok := f.Op.(overlay.Op)
 	return ok && op.Verb == overlay.Put
 }
-
-// tunnelsFail reports whether several nodes should answer by WireGuard, and none does.
-func (w *Watcher) tunnelsFail() bool {
-	v := w.cfg.View()
-	if v == nil || w.cfg.Unheard == nil || !slices.ContainsFunc(v.Networks, func(n spec.Network) bool { return n.Encrypted }) {
-		return false
-	}
-	partners := 0
-	for _, p := range v.Peers {
-		if p.ID != v.Self && p.Liveness == spec.PeerAlive && slices.ContainsFunc(v.AllEndpoints().On(p.ID), func(e *spec.Endpoint) bool {
-			n, _ := v.Network(e.Network)
-			return n.Encrypted
-		}) {
-			partners++
-		}
-	}
-	return partners > 1 && len(w.cfg.Unheard()) >= partners
-}

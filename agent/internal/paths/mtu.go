@@ -139,11 +139,7 @@ func (w *Watcher) tryMTU(ctx context.Context, ask func(spec.Peer) bool) ([]mtuPe
 		return nil, nil
 	}
 	measureMTU(ctx, p, peers, v.ProbeNetwork().Overhead(v.Underlay.Addr))
-	devs := []string{"INTERFACE"}
-	if w.cfg.UnderlayDevices != nil {
-		devs = w.cfg.UnderlayDevices()
-	}
-	return peers, mtuFindings(w.cfg.Self().Name, devs, peers)
+	return peers, mtuFindings(w.cfg.Self().Name, w.devices(), peers)
 }
 
 // CheckMTU checks that packets of full length reach the other nodes.

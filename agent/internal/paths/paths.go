@@ -32,6 +32,7 @@ const (
 	pathWait      = 500 * time.Millisecond // for an answer
 	pathWitnesses = 3                      // nodes that are probed at least
 	pathHurry     = 5 * time.Millisecond   // between looks, while a replica waits for first answers
+	pathVerdicts  = 4 * time.Second        // that a replica waits for them at most
 	pathMisses    = 3                      // in a row, until a path is held for dead
 	pathAgain     = 200 * time.Millisecond // between probes of a dead path that begins to answer
 	pathDark      = time.Second            // between probes of a dead path, where there are few
@@ -71,6 +72,7 @@ type pathPeer struct {
 	name       string
 	to         netip.Addr // its RouterAddr
 	addr       netip.Addr // on the underlay
+	first      time.Time  // when it was first asked
 	sent       time.Time
 	seq, heard uint16 // of the last probe, and of the newest that was answered
 	awaiting   bool
@@ -248,7 +250,9 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 			due = 0
 		}
 		if now.Sub(x.sent) >= due && len(out) < pathBurst {
-			x.seq++
+			if x.seq++; x.first.IsZero() {
+				x.first = now
+			}
 			x.sent, x.awaiting, x.late = now, true, false
 			out = append(out, probe{x.to, x.seq})
 		}
@@ -290,6 +294,8 @@ type darkPath struct {
 	id, name string
 	addr     netip.Addr
 	since    time.Time
+	first    time.Time // see pathPeer
+	answered bool
 }
 
 // dark lists them, by ID, and tells how many nodes are probed.
@@ -298,7 +304,7 @@ func (p *paths) dark() (out []darkPath, probed int) {
 	defer p.mu.Unlock()
 	for id, x := range p.peers {
 		if x.dark {
-			out = append(out, darkPath{id, x.name, x.addr, x.since})
+			out = append(out, darkPath{id, x.name, x.addr, x.since, x.first, x.answered})
 		}
 	}
 	slices.SortFunc(out, func(a, b darkPath) int { return strings.Compare(a.id, b.id) })

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -24,7 +25,7 @@ func (w *Watcher) Probe(ctx context.Context, node string, encrypted bool) *findi
 	self, other := fmt.Sprintf("%s (%s)", id.Name, id.DataPath()), fmt.Sprintf("%s (%s)", p.Name, p.Addr)
 	// Echoes pass WireGuard only if all networks do. Otherwise they say nothing about its ports.
 	beside := encrypted && !w.encrypted()
-	if beside && w.cfg.Unheard != nil && slices.ContainsFunc(w.cfg.Unheard(), func(a netip.Addr) bool {
+	if beside && slices.ContainsFunc(w.Unheard(), func(a netip.Addr) bool {
 		number, _ := spec.EncryptedNode(a)
 		return number == p.Number
 	}) {
@@ -42,6 +43,17 @@ func (w *Watcher) Probe(ctx context.Context, node string, encrypted bool) *findi
 		return findings.Lossy(self, other, w.pathPort())
 	case len(sizes) > 0 && sizes[0].Status != "ok":
 		return &findings.Finding{Kind: findings.MTU, Message: sizes[0].Message, Hint: sizes[0].Hint}
+	case encrypted || len(tried) == 0:
+		return nil
 	}
-	return nil
+	w.tryTCP(ctx, []spec.Peer{p})
+	found := w.cardFindings([]spec.Peer{p})
+	if len(found) == 0 {
+		return nil
+	}
+	kind := findings.Offload
+	if found[0].Cause.Code == cause.TCPStalls {
+		kind = findings.TCP
+	}
+	return &findings.Finding{Kind: kind, Message: found[0].Message, Hint: found[0].Hint}
 }

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/identity"
@@ -27,7 +28,11 @@ type Config struct {
 	Failed func() []reconcile.ObjectStatus
 	// Announce tells the other nodes this node's MTU, and whether it answers probes.
 	Announce func(mtu int, answers bool)
-	Changed  func() // is called when a path dies or works again
+	Changed  func() // is called when a path dies or works again, or the verdict on the card changes
+	// Reread has the overlay read the kernel soon, and so leads to a call of Observed.
+	Reread func()
+	// VolatileDir keeps the verdict on the network card until the machine boots; empty: nothing does.
+	VolatileDir string
 
 	// The functions below may be nil. See agent.Config.
 	OpenProber      func(netns string) (Prober, error)
@@ -41,15 +46,19 @@ type Config struct {
 
 // Watcher probes the data path to the nodes with which this one shares networks.
 type Watcher struct {
-	cfg    Config
-	paths  *paths
-	hurry  chan struct{} // size 1
-	broken broken
+	cfg     Config
+	paths   *paths
+	hurry   chan struct{} // size 1
+	broken  broken
+	tunnels tunnels
+	cards   cards
 }
 
 // New returns a Watcher. It probes nobody before Run and Follow.
 func New(cfg Config) *Watcher {
-	return &Watcher{cfg: cfg, paths: newPaths(), hurry: make(chan struct{}, 1)}
+	w := &Watcher{cfg: cfg, paths: newPaths(), hurry: make(chan struct{}, 1)}
+	w.cards = cards{probing: make(chan struct{}, 1), tried: map[string]cardTry{}, spoiled: w.loadSpoiled()}
+	return w
 }
 
 // Follow takes from a View whom to probe, and marks its peers whose data path is dead.
@@ -58,25 +67,39 @@ func (w *Watcher) Follow(v *spec.View) {
 	w.paths.darken(v)
 }
 
-// Probed waits until each path that is probed has worked, or is dead.
+// Probed waits until each path that is probed has worked, or is dead. If WireGuard reaches no node, it also waits
+// for the first handshake, or until the next report says that there is none.
 func (w *Watcher) Probed(ctx context.Context) error {
+	w.awaitEchoes(ctx)
+	for pause := 4 * pathHurry; w.undecided(); pause = min(2*pause, pathIdle) {
+		if w.cfg.Reread(); !sleep.For(ctx, pause) {
+			break
+		}
+	}
+	return ctx.Err()
+}
+
+func (w *Watcher) awaitEchoes(ctx context.Context) {
 	since := time.Now()
 	if w.cfg.OpenProber == nil || w.paths.settled(since) {
-		return nil
+		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, pathVerdicts)
+	defer cancel()
 	wake.Up(w.hurry)
 	for sleep.For(ctx, pathHurry) && !w.paths.settled(since) {
 	}
 	if dark, _ := w.paths.dark(); slices.ContainsFunc(dark, func(d darkPath) bool { return time.Since(d.since) < pathDark }) {
 		sleep.For(ctx, pathDark) // the other ends find out a little later
 	}
-	return ctx.Err()
 }
 
 // Report adds the nodes whose data path is dead to a report, and the networks that this node can't carry.
 func (w *Watcher) Report(req *shoalv1.ReportRequest) {
-	req.Broken = append(req.Broken, w.broken.update(w.cfg.View(), w.cfg.Failed(), w.tunnelsFail(), time.Now())...)
+	v := w.cfg.View()
+	req.Broken = append(req.Broken, w.broken.update(v, w.cfg.Failed(), w.tunnels.fail(v, tunnelPatience), time.Now())...)
 	dark, _ := w.paths.dark()
+	dark = slices.DeleteFunc(dark, w.shakesHands)
 	if len(dark) > 0 {
 		req.Broken = append(req.Broken, noVXLAN(w.cfg.Failed())...)
 	}
@@ -97,7 +120,11 @@ func (w *Watcher) Run(ctx context.Context) {
 		}
 	}
 	defer shut()
-	var tried, hurried time.Time
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { w.watchCards(ctx) })
+	var tried, hurried, serve time.Time
+	serving := false
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -143,6 +170,13 @@ func (w *Watcher) Run(ctx context.Context) {
 				conn = nil
 				w.cfg.Log.Debug("can't send VXLAN probes", "error", err)
 				continue
+			}
+			serving = false
+		}
+		if p, ok := conn.(streamProber); ok && !serving && !time.Now().Before(serve) {
+			err := p.Serve()
+			if serving, serve = err == nil, time.Now().Add(pathIdle); err != nil {
+				w.cfg.Log.Debug("can't answer probes of TCP", "error", err)
 			}
 		}
 		probes, dead := w.paths.tick(time.Now())

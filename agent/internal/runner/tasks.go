@@ -35,7 +35,7 @@ const (
 	wireSlowly   = 2 * time.Minute        // when there is none but want of time
 	routeTimeout = 300 * time.Millisecond // for the other nodes' routes to it: none sends it traffic before it has one, see hold
 	takeTimeout  = 15 * time.Second       // for every node's balancer to choose it, before it is said to run
-	probeTimeout = 4 * time.Second        // for the first verdicts on the paths to other nodes
+	probeTimeout = 15 * time.Second       // for the first verdicts on the paths to other nodes; Probed has shorter bounds
 	leftTimeout  = 2 * time.Second        // the same, once the node has left the cluster and nobody answers it
 	DrainTimeout = 30 * time.Second       // for every node's balancer to stop choosing it, before it is stopped
 	// inFlight is for what a balancer has sent to a replica before it let go of it, and
