@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
@@ -66,7 +65,7 @@ func New(cfg Config) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	ident, err := identity.Load(cfg.DataDir, cfg.NodeName, hostName, cache.Spare(cfg.DataDir), cfg.Log)
+	ident, err := identity.Load(cfg.DataDir, cfg.NodeName, identity.HostName, cache.Spare(cfg.DataDir), cfg.Log)
 	var unfit error
 	if err != nil && ident != nil {
 		// It runs on, so that a person who asks it is told, and the node can leave.
@@ -78,6 +77,9 @@ func New(cfg Config) (*Agent, error) {
 	}
 	if cfg.NodeName != "" && ident.Name != cfg.NodeName {
 		cfg.Log.Warn("ignoring --node-name, because the node is in a cluster; rename it with 'shoal node update --name'", "name", ident.Name, "node_name_flag", cfg.NodeName)
+	}
+	if ident.Host == "" { // this notes the present one, and keeps the name
+		ident = ident.Renamed(cfg.NodeName, identity.HostName)
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log.With("node", ident.Name), lock: lock, evict: make(chan string, 1),
 		restart: make(chan address.End, 1)}
@@ -99,16 +101,6 @@ func New(cfg Config) (*Agent, error) {
 		cfg.Volumes.Changed = a.journal.Volume
 	}
 	return a, nil
-}
-
-// hostName is the machine's, without its domain.
-func hostName() (string, error) {
-	h, err := os.Hostname()
-	if err != nil {
-		return "", fmt.Errorf("host name: %w: give --node-name", err)
-	}
-	h, _, _ = strings.Cut(h, ".")
-	return h, nil
 }
 
 // Run serves until ctx ends. Tasks and the network go on without it, and are

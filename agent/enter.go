@@ -45,14 +45,15 @@ func (a *Agent) enter(ctx context.Context) error {
 // newIdentity is this node's identity in a cluster it is about to enter.
 func (a *Agent) newIdentity(addrs identity.AddrFlags, role string) (*identity.Identity, error) {
 	// Only now: a node that is in a cluster may be called so from before.
-	if err := spec.ValidateNewName("node", a.identity().Name); err != nil {
-		return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("%w: start the agent with another --node-name", err))
+	named := a.identity().Renamed(a.cfg.NodeName, identity.HostName)
+	if err := spec.ValidateNewName("node", named.Name); err != nil {
+		return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("%w: change the host name, or start the agent with another --node-name", err))
 	}
 	if addrs.Advertise == "" {
 		addrs.Advertise = a.cfg.AdvertiseAddr
 	}
 	// A new ID, because machines that were made from one disk image have the same.
-	id := &identity.Identity{Format: identity.Format, NodeID: spec.NewID(), Name: a.identity().Name, Role: role,
+	id := &identity.Identity{Format: identity.Format, NodeID: spec.NewID(), Name: named.Name, Host: named.Host, Role: role,
 		ControlPort: a.cfg.ControlPort, GossipPort: a.cfg.GossipPort}
 	if err := id.SetAddrs(addrs); err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
@@ -108,7 +109,7 @@ func (a *Agent) abandon(m *member) {
 func (a *Agent) forget() error {
 	errs := []error{a.cfg.Cleanup(), a.removeClusterFiles()}
 	// A new ID: the old one is of the old cluster.
-	id := &identity.Identity{Format: identity.Format, NodeID: spec.NewID(), Name: a.identity().Name}
+	id := &identity.Identity{Format: identity.Format, NodeID: spec.NewID(), Name: a.identity().Name, Host: a.identity().Host}
 	a.setIdentity(id)
 	errs = append(errs, id.Save(a.cfg.DataDir))
 	return errors.Join(errs...)

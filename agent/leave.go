@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/apierr"
+	"github.com/shoalnet/shoal/agent/internal/identity"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -41,7 +42,7 @@ func (a *Agent) leave(ctx context.Context, force bool) error {
 			a.log.Warn("leaving the cluster without telling the managers", "error", "its services have not started")
 			// The disk may be a copy of another node's, with that node's name.
 			id := *a.identity()
-			if name, err := hostName(); a.cfg.NodeName != "" {
+			if name, err := identity.HostName(); a.cfg.NodeName != "" {
 				id.Name = a.cfg.NodeName
 			} else if err == nil && spec.ValidateName("node", name) == nil {
 				id.Name = name

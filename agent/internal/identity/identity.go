@@ -25,6 +25,8 @@ type Identity struct {
 	Addr        netip.Addr    `json:"addr,omitzero"`
 	ControlPort int           `json:"control_port,omitempty"`
 	GossipPort  int           `json:"gossip_port,omitempty"`
+	// Host is the machine's host name at the time when the node got its name; empty: it isn't known.
+	Host string `json:"host,omitempty"`
 	// ListenAddr is bound by the control and gossip ports, DataPathAddr by VXLAN; zero:
 	// Addr, which is the advertised one. With NATed, no interface of this machine has that.
 	ListenAddr   netip.Addr `json:"listen_addr,omitzero"`

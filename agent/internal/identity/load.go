@@ -135,6 +135,7 @@ func Load(dataDir, name string, fallback func() (string, error), spare Spare, lo
 		return id, ferr
 	}
 	if best == nil {
+		host := ""
 		if name == "" {
 			var err error
 			if name, err = fallback(); err != nil {
@@ -143,11 +144,12 @@ func Load(dataDir, name string, fallback func() (string, error), spare Spare, lo
 			if err := spec.ValidateName("node", name); err != nil {
 				return nil, err
 			}
+			host = name
 		}
 		if !errors.Is(ferr, os.ErrNotExist) {
 			log.Warn("can't read the node's identity; it was in no cluster, so creating a new one", "error", ferr)
 		}
-		id := &Identity{Format: Format, NodeID: spec.NewID(), Name: name}
+		id := &Identity{Format: Format, NodeID: spec.NewID(), Name: name, Host: host}
 		if err := id.Save(dataDir); err != nil {
 			return nil, fmt.Errorf("create the node's identity: %w", err)
 		}
