@@ -2,13 +2,38 @@ package checks
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/spec"
 )
+
+// maxClocks bounds the nodes that doctor asks only for their clocks.
+const maxClocks = 256
+
+// clocks compares the clocks of the nodes that were asked already, and of the other ready ones. The page leaves those
+// out, because it asks every node, which compares itself with the managers.
+func (x Nodes) clocks(ctx context.Context, node *doctor.Node, asked nodeList) []doctor.Finding {
+	var others nodeList
+	if a := node.Assignment(); a != nil && node.Full {
+		for _, n := range a.Nodes {
+			if n.Status == spec.NodeReady && n.ID != node.Self.NodeID && !asked.has(n.ID) {
+				others = append(others, nodeReply{id: n.ID, name: n.Name, addr: n.Addr, port: n.ControlPort})
+			}
+		}
+	}
+	all := slices.Concat(asked, x.ask(ctx, others[:min(len(others), maxClocks)]))
+	out := clockFindings(node.Self.Name, all)
+	answered := len(slices.DeleteFunc(all, func(r nodeReply) bool { return r.err != nil }))
+	if known := len(asked) + len(others); answered < known && out[0].Status == "ok" {
+		out[0] = doctor.OK(fmt.Sprintf("the clocks of %d of %d nodes were read, and agree", answered+1, known+1))
+	}
+	return out
+}
 
 // clockFindings compares the clocks of nodes with this node's, named self. The clock of most
 // nodes is taken for the right one.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -44,7 +45,7 @@ func (x Nodes) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 	}
 	replies := x.askNodes(ctx, n, silent)
 	r.Add("managers", managerFindings(n.Self.Role == spec.RoleManager, replies, silent, noLeader)...)
-	r.Add("clock", clockFindings(n.Self.Name, replies)...)
+	r.Add("clock", x.clocks(ctx, n, replies)...)
 	switch fs := gossipFindings(n.Self.Name, silent, replies, others, n.Self.GossipPort); {
 	case len(fs) > 0:
 		r.Add("gossip", fs...)
@@ -89,6 +90,10 @@ func (l nodeList) names() string {
 	return cause.List(out...)
 }
 
+func (l nodeList) has(id string) bool {
+	return slices.ContainsFunc(l, func(r nodeReply) bool { return r.id == id })
+}
+
 // stopped tells whether the machine responds and its agent doesn't run.
 func (r nodeReply) stopped() bool { return errors.Is(r.err, unix.ECONNREFUSED) }
 
@@ -104,11 +109,9 @@ const (
 // askNodes asks the managers, and the nodes that don't respond to gossip, for a sign of
 // life on their control ports.
 func (x Nodes) askNodes(ctx context.Context, node *doctor.Node, silent []spec.Peer) []nodeReply {
-	at := map[string]string{}
-	var out []nodeReply
+	var out nodeList
 	add := func(id, name string, addr netip.Addr, port int, manager bool) {
-		if _, ok := at[id]; !ok && id != node.Self.NodeID && len(out) < maxAsked {
-			at[id] = net.JoinHostPort(addr.String(), strconv.Itoa(port))
+		if !out.has(id) && id != node.Self.NodeID && len(out) < maxAsked {
 			out = append(out, nodeReply{id: id, name: name, addr: addr, port: port, manager: manager})
 		}
 	}
@@ -122,6 +125,15 @@ func (x Nodes) askNodes(ctx context.Context, node *doctor.Node, silent []spec.Pe
 	}
 	for _, p := range silent {
 		add(p.ID, p.Name, p.Addr, p.ControlPort, false)
+	}
+	return x.ask(ctx, out)
+}
+
+// ask fills in the answers of some nodes.
+func (x Nodes) ask(ctx context.Context, out nodeList) nodeList {
+	at := map[string]string{}
+	for _, r := range out {
+		at[r.id] = net.JoinHostPort(r.addr.String(), strconv.Itoa(r.port))
 	}
 	c := x.Client(func(id string) (string, error) { return at[id], nil })
 	defer c.CloseIdleConnections()
