@@ -119,7 +119,7 @@ func Scope(driver string) string {
 
 // Arch is a machine as Docker's nodes name it (uname -m).
 func Arch(goarch string) string {
-	return cmp.Or(map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[goarch], goarch)
+	return cmp.Or(map[string]string{"amd64": "x86_64", "arm64": "aarch64", "arm": "armv7l"}[goarch], goarch)
 }
 
 // NodeView is a node as Docker's templates know it.

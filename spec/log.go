@@ -133,7 +133,7 @@ func (c LogConfig) Validate() error {
 	case c.Driver != "" && !slices.Contains(LogDrivers(), c.Driver):
 		return fmt.Errorf("log driver %q: not supported: use one of %s", c.Driver, strings.Join(LogDrivers(), ", "))
 	case c.Size != 0 && (c.Size < MinLogSize || c.Size > MaxLogSize):
-		return fmt.Errorf("log files of %d bytes: use %d to %d", c.Size, MinLogSize, MaxLogSize)
+		return fmt.Errorf("log files of %d bytes: use %d to %d", c.Size, MinLogSize, int64(MaxLogSize))
 	case c.Files < 0 || c.Files > MaxLogFiles:
 		return fmt.Errorf("%d log files: use 1 to %d", c.Files, MaxLogFiles)
 	case c.Driver == LogNone && (c.Size != 0 || c.Files != 0):

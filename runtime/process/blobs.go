@@ -42,7 +42,7 @@ func (r *Runtime) writeBlobs(t runtime.Task) error {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return fmt.Errorf("directory for secrets: %w", err)
 	}
-	if st.Type != unix.TMPFS_MAGIC && st.Type != unix.RAMFS_MAGIC {
+	if kind := uint32(st.Type); kind != unix.TMPFS_MAGIC && kind != unix.RAMFS_MAGIC { // Type is signed on 32-bit machines
 		if err := unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=700"); err != nil {
 			return fmt.Errorf("file system in memory for secrets: %w", err)
 		}

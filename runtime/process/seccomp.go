@@ -23,6 +23,7 @@ type abi struct {
 var abis = map[string][]abi{
 	"amd64": {{unix.AUDIT_ARCH_X86_64, 54, 41, 0}, {unix.AUDIT_ARCH_I386, 366, 359, 102}},
 	"arm64": {{unix.AUDIT_ARCH_AARCH64, 208, 198, 0}, {unix.AUDIT_ARCH_ARM, 294, 281, 102}},
+	"arm":   {{unix.AUDIT_ARCH_ARM, 294, 281, 102}},
 }
 
 const (

@@ -245,9 +245,9 @@ func (i *importer) attributes(h *tar.Header) error {
 			return err
 		}
 	}
-	t := unix.NsecToTimespec(h.ModTime.UnixNano())
-	if h.ModTime.Before(time.Unix(0, 0)) || h.ModTime.Year() > 2200 {
-		t = unix.Timespec{Sec: h.ModTime.Unix()}
+	t, err := unix.TimeToTimespec(h.ModTime)
+	if err != nil {
+		return fmt.Errorf("set its time to %s, which this machine can't store: %w", h.ModTime.Format(time.DateOnly), err)
 	}
 	if err := unix.UtimesNanoAt(dir, base, []unix.Timespec{t, t}, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return fmt.Errorf("set its time: %w", err)

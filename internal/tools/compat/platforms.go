@@ -34,6 +34,7 @@ var platforms = []struct {
 	})},
 	{"windows/amd64", portable},
 	{"linux/arm64", []string{"./..."}},
+	{"linux/arm", []string{"./cmd/shoal"}},
 }
 
 // builds returns the reasons why packages don't build for a platform, each with the first package that it stops.
