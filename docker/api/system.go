@@ -212,8 +212,8 @@ func (s *Server) systemInfo(w http.ResponseWriter, r *http.Request) error {
 	return ok(w, out)
 }
 
-// networkDrivers are those that every node has.
-var networkDrivers = []string{"bridge", "host", "none", "overlay"}
+// networkDrivers are those that every node knows.
+var networkDrivers = []string{"bridge", "host", "ipvlan", "macvlan", "none", "overlay"}
 
 func hostPort(n *shoalv1.NodeInfo) string {
 	return net.JoinHostPort(n.Addr, strconv.Itoa(int(n.ControlPort)))
