@@ -33,6 +33,7 @@ func (p Pair) Run(ctx context.Context, calls []Call) (found []Difference, err er
 	for i, s := range []*Server{p.Reference, p.Tested} {
 		sides[i] = newRun(ctx, s)
 	}
+	sides[0].reference = true
 	defer func() { err = errors.Join(err, both(sides, (*run).clear)) }()
 	for i := range len(calls) + 1 {
 		step := (*run).events

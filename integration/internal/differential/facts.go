@@ -148,12 +148,12 @@ func (r *run) events() {
 			}
 		}
 		if signalled := last[id] == "kill"; kind == "container" {
-			if last[id] = action; signalled && action == "unpause" { // see Accepted
+			if last[id] = action; r.reference && signalled && action == "unpause" { // see Accepted
 				continue
 			}
 		}
 		if repeated := last[id] == "disconnect"; kind == "network" {
-			if last[id] = action; repeated && action == "disconnect" { // see Accepted
+			if last[id] = action; r.reference && repeated && action == "disconnect" { // see Accepted
 				continue
 			}
 		}

@@ -27,6 +27,8 @@ type run struct {
 	counts map[string]int    // of IDs, by kind
 	loose  map[string]bool   // IDs of containers whose events of networks and volumes aren't compared: see [Accepted]
 
+	reference bool // the server is Docker, whose surplus events aren't compared
+
 	service string // the name of a Life's service
 	alone   bool   // see Life.Alone
 
