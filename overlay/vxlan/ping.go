@@ -22,7 +22,7 @@ type Prober struct {
 	dev, ino uint64 // of the namespace that the socket is in
 	id       uint16 // of its echoes, among those of all sockets of the namespace
 
-	stopServing func() // nil: it serves no probes of TCP
+	server *discarder // nil: it serves no probes of TCP
 }
 
 // ErrGone: the namespace of a Prober was removed, or made anew. The Prober has to be
@@ -107,8 +107,8 @@ func (p *Prober) Read(echoed func(from netip.Addr, seq uint16)) error {
 
 // Close closes the sockets.
 func (p *Prober) Close() error {
-	if p.stopServing != nil {
-		p.stopServing()
+	if p.server != nil {
+		p.server.close()
 	}
 	return unix.Close(p.fd)
 }

@@ -50,22 +50,37 @@ func (p *Prober) Serve() error {
 		return fmt.Errorf("answer probes of TCP in namespace %s: %w", p.netns, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		places := make(chan struct{}, streamClients)
-		for ctx.Err() == nil {
-			places <- struct{}{}
-			c, err := l.Accept()
-			if err != nil {
-				<-places
-				sleep.For(ctx, time.Second) // the process may be out of files
-				continue
-			}
-			wg.Go(func() { discard(ctx, c.(*net.TCPConn)); <-places })
-		}
-	})
-	p.stopServing = func() { cancel(); _ = l.Close(); wg.Wait() }
+	p.server = &discarder{listener: l, cancel: cancel}
+	p.server.wg.Go(func() { p.server.run(ctx) })
 	return nil
+}
+
+// discarder is the server of the probes.
+type discarder struct {
+	listener net.Listener
+	cancel   context.CancelFunc
+	wg       sync.WaitGroup
+}
+
+func (d *discarder) run(ctx context.Context) {
+	places := make(chan struct{}, streamClients)
+	for ctx.Err() == nil {
+		places <- struct{}{}
+		c, err := d.listener.Accept()
+		if err != nil {
+			<-places
+			sleep.For(ctx, time.Second) // the process may be out of files
+			continue
+		}
+		d.wg.Go(func() { discard(ctx, c.(*net.TCPConn)); <-places })
+	}
+}
+
+// close returns when all its sockets are closed.
+func (d *discarder) close() {
+	d.cancel()
+	_ = d.listener.Close()
+	d.wg.Wait()
 }
 
 // discard reads a probe. It ends with a reset, because a closing socket would keep a removed namespace and its VNI.
