@@ -12,10 +12,10 @@ import (
 	"github.com/shoalnet/shoal/lab"
 )
 
-// TestUpgradeIntoTheMesh takes a cluster of the last release to encryption and into the mesh. Both wait for the last worker.
+// TestUpgradeIntoTheMesh takes a cluster of a release without them to encryption and into the mesh. Both wait for the last worker.
 func TestUpgradeIntoTheMesh(t *testing.T) {
 	long(t)
-	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.LastReleased, "shoal", "")
+	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.BeforeMesh, "shoal", "")
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(old)
 	s = own(t, "meshup", lab.Options{Nodes: 4, Managers: 1, Binary: s.Binary})

@@ -18,8 +18,9 @@ import (
 // TestReleased: today's agent opens a manager's data of the released build whole, and the
 // released command line goes on to work with it: the same commands, fields and statuses.
 func TestReleased(t *testing.T) {
+	versionstest.Need(t)
 	t.Parallel()
-	for _, commit := range []string{versionstest.Released, versionstest.LastReleased} {
+	for _, commit := range []string{versionstest.Released, versionstest.BeforeMesh, versionstest.LastReleased} {
 		t.Run(commit, func(t *testing.T) { fromRelease(t, commit) })
 	}
 }

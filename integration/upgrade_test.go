@@ -107,6 +107,7 @@ func (s site) levels(node string) levels {
 // What needs today's level waits for the last manager, and says for which; from then on
 // a node that would not understand it is kept out.
 func TestUpgrade(t *testing.T) {
+	versionstest.Need(t)
 	t.Parallel()
 	const oldLevel = 1
 	now, old := filepath.Join(bin, "shoal"), versionstest.Oldest(t, repo, "shoal", "")

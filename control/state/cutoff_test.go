@@ -107,7 +107,7 @@ func TestReplicaIsRecalledFromANodeThatTurnsOutCutOff(t *testing.T) {
 	c.wantUpdate(web, spec.UpdateCompleted, "")
 
 	const why = "recalled because b has no data path to others"
-	recalled := c.s.Tasks(TaskFilter{Node: n[1].id})
+	recalled := c.s.Tasks(TaskFilter{Node: n[1].id, All: true})
 	if len(recalled) != 1 || !strings.HasSuffix(recalled[0].Status.Message, why) {
 		t.Errorf("b's replicas are %+v, want one with the message %q", recalled, why)
 	}

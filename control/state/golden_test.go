@@ -17,15 +17,22 @@ import (
 // TestOldestAndNewest: of a log with every kind of command that an older build knows, as
 // that build writes it, the older and this one make the same, each entry, and in every
 // order of upgrade: to any entry by one and on by the other, from the other's snapshot.
-func TestOldestAndNewest(t *testing.T) { oldAndNew(t, 1) }
+func TestOldestAndNewest(t *testing.T) {
+	versionstest.Need(t)
+	oldAndNew(t, 1)
+}
 
 // TestReleasedAndNewest is the same of the oldest build that users have.
 func TestReleasedAndNewest(t *testing.T) {
+	versionstest.Need(t)
 	oldAndNew(t, slices.Index(versionstest.Levels, versionstest.Released))
 }
 
 // TestLastLevelAndNewest is the same of the last level before this build's.
-func TestLastLevelAndNewest(t *testing.T) { oldAndNew(t, Level-1) }
+func TestLastLevelAndNewest(t *testing.T) {
+	versionstest.Need(t)
+	oldAndNew(t, Level-1)
+}
 
 func oldAndNew(t *testing.T, level int) {
 	c := &cluster{tb: t, s: New(), now: 1_000_000, nodes: map[string]*simNode{}, strict: true, level: level}
@@ -77,6 +84,7 @@ func oldAndNew(t *testing.T, level int) {
 		same("oldest, then newest from entry", i+1, got, end)
 	}
 	t.Logf("%d entries", len(c.log))
+	keepRecording(t, level, out)
 }
 
 // replayed is the output of testdata/replay.go.
@@ -232,9 +240,6 @@ func everyKind(c *cluster) {
 		c.must(Command{ChangeCertificates: &ChangeCertificates{}})
 		refuse(Command{ChangeAddress: &ChangeAddress{Ref: "nosuch", Remove: true}})
 	}
-	if c.level >= 20 {
-		refuse(Command{EnableMesh: &EnableMesh{}})
-	}
 	if c.level >= 12 {
 		record := AuditRecord{Entry: spec.AuditEntry{User: "root", Action: "user create", Object: "ann"}}
 		ann := &spec.User{ID: c.id("user"), Name: "ann", Role: spec.RoleView, Invitation: []byte("1")}
@@ -266,6 +271,7 @@ func everyKind(c *cluster) {
 	}
 	if c.level >= 20 {
 		refuse(Command{Convert: &Convert{Network: "nosuch"}})
+		c.must(Command{EnableMesh: &EnableMesh{}})
 	}
 
 	v := reflect.TypeFor[Command]()

@@ -6,12 +6,14 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/testkit/versionstest"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // TestPartsStoreWhatLevel12Stores applies logs with volumes, users and certificates here and in the build of level 12.
 // After each entry, both have the same snapshot, byte for byte, and the same error.
 func TestPartsStoreWhatLevel12Stores(t *testing.T) {
+	versionstest.Need(t)
 	const level = 12
 	missing := map[string]bool{}
 	for _, text := range []string{`"phase":"removing"`, `"phase":"failed"`, `"drain":true`, `"left_by"`, `"lacks"`,

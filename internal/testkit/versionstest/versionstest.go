@@ -22,19 +22,27 @@ import (
 var Levels = []string{
 	"cf9e416", FirstLevel, "1f3244a", "81a690c", Released, "acf3664", "a3008e0", "b247dad", "4cc0a91", "0e1e1f6",
 	"7318ba9", "4053308", "d752148", "4014b8e", "2518d0f", "3f5ef5d", "2a5dc00", "7770af7", "0e7b654",
-	"fb06958", "4a0cc17",
+	"fb06958", "4a0cc17", "18b32fc",
 }
 
 // FirstLevel is the commit of the first build that has a feature level: all newer ones
 // work with it in one cluster.
 const FirstLevel = "40a744c"
 
-// Released and LastReleased are the commits of the oldest and the newest build that users have: their programs,
-// scripts and data go on to work.
+// These are the commits of builds that users have: their programs, scripts and data go on to work.
 const (
-	Released     = "de22702"
-	LastReleased = "8d87fee"
+	Released     = "de22702" // the oldest
+	BeforeMesh   = "8d87fee" // the last without the mesh, and with the former use of IPVS
+	LastReleased = "098e1f9"
 )
+
+// Need leaves a test that builds an older version to "make test-upgrade". scripts/suites.sh finds the tests by this call.
+func Need(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("builds an old version: runs in make test-upgrade")
+	}
+}
 
 // Oldest returns a program of FirstLevel. See Build.
 func Oldest(t testing.TB, repo, name, source string) string {
@@ -47,6 +55,9 @@ func Oldest(t testing.TB, repo, name, source string) string {
 // commit does not have. Where there is no history the test is skipped.
 func Build(t testing.TB, repo, commit, name, source string) string {
 	t.Helper()
+	if testing.Short() {
+		t.Fatal("short tests build no old version: call versionstest.Need(t) first")
+	}
 	repo, err := filepath.Abs(repo)
 	if err != nil {
 		t.Fatal(err)

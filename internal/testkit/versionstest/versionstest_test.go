@@ -24,12 +24,12 @@ func TestLevels(t *testing.T) {
 	}
 }
 
-// TestLastReleased builds the last release. Tests in guests find it then, and need not compile it there.
-func TestLastReleased(t *testing.T) {
+// TestBeforeMesh builds that release. Tests in guests find it then, and need not compile it there.
+func TestBeforeMesh(t *testing.T) {
 	if os.Getenv("SHOAL_TEST_LONG") == "" {
 		t.Skip("slow: runs in make test-unit-long")
 	}
-	if _, err := os.Stat(Build(t, "../../..", LastReleased, "shoal", "")); err != nil {
+	if _, err := os.Stat(Build(t, "../../..", BeforeMesh, "shoal", "")); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -15,6 +15,9 @@ type release struct {
 }
 
 var releases = []release{
+	{"098e1f9", []string{
+		"control/state.Level: value changed from 20 to ",
+	}},
 	{"8d87fee", []string{
 		"control/state.Level: value changed from 12 to ",
 	}},
