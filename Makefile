@@ -4,7 +4,7 @@ SHELL := /bin/bash
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 
-.PHONY: FORCE check test-scenarios test-days test-fuzz test-all test-lint test-compat test-unit-long test-vm-long test-advised
+.PHONY: FORCE check test-scenarios test-days test-fuzz test-all test-lint test-compat test-unit-long test-vm-long test-advised test-race test-upgrade test-demo
 .PHONY: ui ui-pictures ebpf test-long test-data test-clients test-windows test-kubernetes kind record-swarm test-kernels vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
 
 help: ## show this
@@ -39,7 +39,7 @@ kind: build deb ## three nodes in containers, and the demo on them
 setup: ## install the Debian packages that are missing
 	@scripts/setup
 
-check: ## gofmt, vet, the unit tests that a change can affect, and the scenarios; no lab, no guest
+check: ## gofmt, vet and unit tests for the packages that have changed, and the scenarios; no lab, no guest
 	@scripts/test check
 
 test: ## a short test of each feature: scenarios, end to end, unit, virtual machine; one summary
@@ -57,10 +57,19 @@ test-lint: ## staticcheck; golangci-lint for changed lines
 test-compat: ## exported Go names are those of the released versions; client builds for macOS and Windows
 	@scripts/test compat
 
-test-unit: ## packages' own tests, with -race; real-kernel ones need root
+test-unit: ## packages' own tests; real-kernel ones need root
 	@scripts/test unit
 
-test-unit-long: ## the same with the slow ones
+test-race: ## the same with the race detector, and labs whose agents have it
+	@scripts/test race
+
+test-upgrade: ## old versions beside this one: their logs and snapshots, and upgrades under load
+	@scripts/test upgrade
+
+test-demo: ## the demo twenty times, on busy cores
+	@scripts/test demo:20
+
+test-unit-long: ## all unit tests, also the slow ones, with the race detector
 	@scripts/test unit-long
 
 test-scenarios: ## the real commands at agents in one process: scenario files, and generated days with fixed seeds

@@ -4,21 +4,20 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/shoalnet/shoal/lab"
 )
 
-// withRaceDetector gives a lab the shoal that "make bin/race/shoal" builds. Without that binary the lab has the
-// usual one, except under scripts/test. It is linked dynamically, so "shoal exec" fails in containers.
+// withRaceDetector gives a lab the shoal that SHOAL_RACE names, as "make test-race" does for the tests whose names end in
+// ForRaces. That binary is linked dynamically, so "shoal exec" fails in containers.
 func withRaceDetector(t *testing.T, o lab.Options) lab.Options {
 	t.Helper()
-	path := filepath.Join(bin, "race", "shoal")
-	if _, err := os.Stat(path); err == nil {
-		o.Binary = path
-	} else if os.Getenv("SHOAL_TEST_STRICT") != "" {
-		t.Fatalf("run 'make bin/race/shoal': %v", err)
+	if !strings.HasSuffix(t.Name(), "ForRaces") {
+		t.Fatal("make test-race won't run this test: end its name in ForRaces")
 	}
+	o.Binary = os.Getenv("SHOAL_RACE")
 	return o
 }
 

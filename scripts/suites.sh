@@ -2,26 +2,33 @@
 # A suite records its results by tests or check. It returns another status than 0 if it couldn't run its tests.
 # shellcheck shell=bash
 
-# "make check". Go's cache of results chooses the unit tests: it runs a package's tests again if their code, or a file
-# or variable that they read, has changed since they passed. So it doesn't matter what git has of a change.
+# "make check": the scenarios, and the tests of the packages that scripts/changed chooses.
 suite_check() {
+  local tree own packages
+  tree=$(scripts/changed --tree) && own=$(scripts/changed --own) && packages=$(scripts/changed) || return
   beside suite_scenarios
   check gofmt formatted
-  plain compile compile_units || return
-  beside check vet plain go vet ./...
-  plain units unit -short
+  # shellcheck disable=SC2086 # one word for each package
+  [ -z "$own" ] || beside check vet plain go vet $own
+  if [ -n "$packages" ]; then
+    without=$(unit_packages | grep -vxF -e "$packages") plain units unit -short
+  else
+    echo "test: no file has changed, so no unit test runs: 'make test-unit' runs them all"
+  fi
+  passes=$tree
 }
 
-# "make test". End-to-end tests mostly wait, so the other suites run beside them.
+# "make test". It compiles in one way only. End-to-end tests mostly wait, so the other suites run beside them.
 suite_short() {
+  passes=$(scripts/changed --tree)
   scripts/setup vm || return
   beside beside_e2e
   in_turn build_e2e && suite_e2e && finish
 }
 beside_e2e() {
+  in_turn true # waits for build_e2e, whose packages the others reuse
   beside suite_vm # a guest is one long job for one core, so it must not come last
   suite_scenarios
-  in_turn true # waits for build_e2e, whose packages the unit tests reuse
   renice -n 5 -p $BASHPID >/dev/null
   suite_unit || check unit false
   finish
@@ -61,16 +68,33 @@ suite_days() {
 
 # --- Tests on this machine's kernel
 
-# The race detector would only slow down packages without goroutines and locks, those that only compute, and the tests
-# that read the manual. They have it in unit-long.
-suite_unit() {
-  local sequential concurrent
+suite_unit() { plain units unit -short; }
+
+# The short tests with the race detector, and the labs whose agents have it. It would only slow down packages without
+# goroutines and locks, those that only compute, and the tests that read the manual. They have it in unit-long.
+suite_race() {
+  local sequential names
   sequential=$(unit_packages | while read -r dir; do
     [[ ! $dir =~ ^\./(control/state|spec|stack|cmd/shoal)$ ]] && grep -qE '^\s+go |\.Go\(|"sync' "$dir"/*.go || echo "$dir"
   done)
-  concurrent=$(without=$sequential unit_packages)
-  without=$concurrent plain units unit -short
-  without=$sequential compile compile_units -race && without=$sequential units unit -race -short
+  names=$(grep -ohE '^func Test\w+ForRaces' integration/*_test.go | cut -c6-)
+  compile make -s bin/race/shoal && build_e2e && without=$sequential compile compile_units -race || return
+  want=$(xargs <<<"$names") SHOAL_RACE=$SHOAL_BIN/race/shoal beside e2e race "^($(paste -sd'|' <<<"$names"))\$"
+  without=$sequential units race -race -short
+  finish 1
+}
+
+# The tests that build older versions, but for those that also call long.
+suite_upgrade() {
+  local dir names
+  build_e2e || return
+  for dir in control/state integration; do
+    names=$(tests_calling 'versionstest.Need(t)' "$dir"/*_test.go | paste -sd' ')
+    case $dir in
+      integration) want=$names e2e upgrade "^(${names// /|})\$" -test.parallel 2;;
+      *) want=$names plain uncached tests upgrade go_test "./$dir" "^(${names// /|})\$";;
+    esac
+  done
 }
 
 # With the slow tests, and with five times as many cases in property tests.
@@ -85,9 +109,9 @@ units() { # LABEL [FLAG...]
   blind=$(unit_packages | while read -r dir; do
     ! grep -qE '"(go|git)", |x/tools/go/packages"' "$dir"/*.go || echo "$dir"
   done)
-  all=$(unit_packages | grep -vxF -e "$blind") || return
+  all=$(unit_packages | grep -vxF -e "$blind")
   [ -z "$blind" ] || beside uncached tests "$1" go_test "$blind" . -p 1 "${@:2}"
-  tests "$1" go_test "$(grep -E "$first" <<<"$all"; grep -Ev "$first" <<<"$all")" . -p 4 "${@:2}"
+  [ -z "$all" ] || tests "$1" go_test "$(grep -E "$first" <<<"$all"; grep -Ev "$first" <<<"$all")" . -p 4 "${@:2}"
   [ -z "$blind" ] || finish 1
 }
 
@@ -116,8 +140,8 @@ suite_e2e() {
   build_e2e || return
   local own
   own="^($(tests_calling 't.Parallel()' integration/*_test.go | paste -sd'|'))\$"
-  beside e2e e2e "$own" -test.parallel 2
-  e2e e2e . -test.skip "$own" -test.parallel 1
+  beside e2e e2e "$own" -test.short -test.parallel 2
+  e2e e2e . -test.short -test.skip "$own" -test.parallel 1
   finish 1
 }
 
@@ -191,8 +215,7 @@ build_docker() {
 }
 
 build_e2e() {
-  [ -e "$work/e2e.test" ] ||
-    { compile make -s bin/race/shoal && compile go test -c -vet=off -race -ldflags=-w -o "$work/e2e.test" ./integration; }
+  [ -e "$work/e2e.test" ] || plain compile go test -c -vet=off -ldflags=-w -o "$work/e2e.test" ./integration
 }
 
 e2e() { tests "$1" e2e_test ./integration "${@:2}"; } # LABEL PATTERN [FLAG...]
@@ -224,8 +247,8 @@ suite_advised() { slow guests advised 'integration:TestAdvisedSetUp' 'integratio
 suite_vm-long() {
   local part
   for part in ${1:-cluster scenes rest}; do case $part in
-    scenes) # A guest is too slow to build the last release.
-      slow plain compile go test -count 1 -run '^TestLastReleased$' ./internal/testkit/versionstest &&
+    scenes) # A guest is too slow to build a release.
+      slow plain compile go test -count 1 -run '^TestBeforeMesh$' ./internal/testkit/versionstest &&
         slow guests vm-long 'integration:TestAllScenes' -- 'integration:TestUpgradeKeepsConnections';;
     cluster)
       slow guests vm-long \
@@ -265,14 +288,14 @@ suite_kernels() {
   done
 }
 
-# guests LABEL JOB... -- JOB... runs two guests at the same time, or one if no job follows. Their tests lack the race detector, whose cost
-# would come on top of emulation's.
+# guests LABEL JOB... -- JOB... runs two guests at the same time, or one if no job follows.
 guests() {
   local label=$1 job first=()
   shift
   scripts/setup vm || return
   for job; do
     job=${job%%:*}
+    [ "$job" != integration ] || { build_e2e && ln -f "$work/e2e.test" "$work/integration.guest"; } || return
     [ "$job" = -- ] || [ -e "$work/${job//\//-}.guest" ] ||
       plain compile go test -c -vet=off -ldflags=-w -o "$work/${job//\//-}.guest" "./$job" || return
   done
@@ -318,6 +341,15 @@ boot() {
 }
 
 # --- What Shoal is shipped in
+
+# The demo of the README. demo:20 runs it twenty times, while other programs keep all cores busy.
+suite_demo() {
+  local i
+  finish
+  [ $# = 0 ] || for ((i = $(nproc); i > 0; i--)); do beside sha256sum /dev/zero; done
+  for ((i = 1; i <= ${1:-1}; i++)); do check demo make -s demo; done
+  stop; running=()
+}
 
 suite_package() { scripts/setup package || return; check package scripts/test-package; }
 suite_compose() { scripts/setup compose || return; check compose scripts/test-compose; }
