@@ -77,7 +77,8 @@ func probe() Support {
 		}
 	case 1:
 		for _, c := range controllers {
-			if _, err := os.Stat(filepath.Join(mountpoint, c, "tasks")); err != nil {
+			// Each hierarchy is a mount of its own. systemd makes the directory above them read-only.
+			if unix.Access(filepath.Join(mountpoint, c, "tasks"), unix.W_OK) != nil {
 				s.Missing = append(s.Missing, c)
 			}
 		}
@@ -89,7 +90,7 @@ func probe() Support {
 	default:
 		s.Missing = slices.Clone(controllers)
 	}
-	if s.Version != 0 && unix.Access(mountpoint, unix.W_OK) != nil {
+	if s.Version == 2 && unix.Access(mountpoint, unix.W_OK) != nil {
 		s.Version, s.Missing = 0, slices.Clone(controllers)
 	}
 	return s
