@@ -91,12 +91,38 @@ var canSetAttr = sync.OnceValue(func() bool {
 	return !errors.Is(unix.MountSetattr(-1, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}), unix.ENOSYS)
 })
 
-// hide returns what covers the agent's directories where a bind mount would show them.
+// nodePaths returns the files and directories of the node that a task mounts.
+func (e *Executor) nodePaths(t runtime.Task) (paths []string) {
+	for _, m := range t.Spec.Mounts {
+		switch {
+		case m.Type == spec.MountBind:
+			paths = append(paths, m.Source)
+		case m.Type == spec.MountVolume && e.cfg.Volumes != nil:
+			options := m.DriverOpts
+			if v, err := e.cfg.Volumes.Get(m.Source); err == nil {
+				options = v.Options
+			}
+			if spec.VolumeBind(options) {
+				paths = append(paths, options["device"])
+			} else {
+				paths = append(paths, filepath.Join(e.cfg.Volumes.Dir, m.VolumeName(t.ID)))
+			}
+		}
+	}
+	return paths
+}
+
+// hide returns what covers the agent's directories where a bind mount would show them. It also covers the mount points
+// of missing file systems, unless the container can't write there or would get their mounts later.
 func (e *Executor) hide(p place) (out []place) {
 	if p.Type != "bind" || p.user == nil {
 		return nil
 	}
-	for _, h := range e.hidden() {
+	dirs := e.hidden()
+	if slices.Contains(p.Options, "rw") && (slices.Contains(p.Options, "rprivate") || slices.Contains(p.Options, "private")) {
+		dirs = append(dirs, e.cfg.Mounts.Unmounted()...)
+	}
+	for _, h := range dirs {
 		if fi, err := os.Stat(h); err != nil || !fi.IsDir() || !isBelow(h, p.Source) {
 			continue
 		}

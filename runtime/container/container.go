@@ -37,6 +37,7 @@ import (
 	"github.com/containerd/typeurl/v2"
 
 	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/fstab"
 	"github.com/shoalnet/shoal/internal/proc"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
@@ -59,6 +60,7 @@ type Config struct {
 	Volumes *volume.Store  // of the node
 	Hidden  []string       // directories of the node that containers may not see
 	Pull    RegistryConfig // where images come from
+	Mounts  *fstab.Table   // file systems that containers wait for; nil: none
 	Log     *slog.Logger
 }
 

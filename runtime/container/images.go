@@ -22,6 +22,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/fstab"
 	"github.com/shoalnet/shoal/internal/imagename"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -60,6 +61,11 @@ func digestOf(ref string) (digest.Digest, bool) {
 
 // Prepare implements runtime.Executor.
 func (e *Executor) Prepare(ctx context.Context, t runtime.Task, progress func(string)) (s spec.TaskSpec, err error) {
+	if paths := e.nodePaths(t); len(paths) > 0 {
+		if err := e.cfg.Mounts.Await(ctx, fstab.Use{Paths: paths}, progress); err != nil {
+			return t.Spec, err
+		}
+	}
 	err = e.persist(ctx, func(err error) { progress(err.Error() + ": waiting for it") }, func() error {
 		s, err = e.prepare(ctx, t, progress)
 		return err

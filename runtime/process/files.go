@@ -23,6 +23,8 @@ type record struct {
 	Ulimits []string `json:"ulimits,omitempty"`
 	// Blobs is where the files of its secrets and configs are; empty: it has none.
 	Blobs string `json:"blobs,omitempty"`
+	// Unmounted are the mount points that are covered for a host task; see coverUnmounted.
+	Unmounted []string `json:"unmounted,omitempty"`
 }
 
 // record is what is kept of a task that this agent makes.
@@ -30,6 +32,8 @@ func (r *Runtime) record(t runtime.Task) record {
 	rec := record{Task: t, Hidden: r.cfg.Hidden, Cgroup: r.cgroup(t.ID), Blobs: r.blobDir(t)}
 	if t.Executor != "" {
 		rec.Ulimits = r.ulimits(t)
+	} else {
+		rec.Unmounted = r.cfg.Mounts.Unmounted()
 	}
 	return rec
 }

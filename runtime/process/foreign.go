@@ -191,8 +191,11 @@ func (r *Runtime) writeFiles(t runtime.Task) error {
 // Prepare implements runtime.Runtime.
 func (r *Runtime) Prepare(ctx context.Context, t runtime.Task, progress func(string)) (spec.TaskSpec, error) {
 	x, err := r.executor(t.Executor)
-	if err != nil || x == nil {
+	if err != nil {
 		return t.Spec, err
+	}
+	if x == nil {
+		return t.Spec, r.awaitMounts(ctx, t, progress)
 	}
 	return x.Prepare(ctx, t, progress)
 }

@@ -181,6 +181,9 @@ func setUp(dir string, t record) error {
 	if err := bindBlobs(t); err != nil {
 		return err
 	}
+	if err := coverUnmounted(t.Unmounted); err != nil {
+		return err
+	}
 	for _, d := range t.Hidden {
 		if err := hide(d); err != nil {
 			return err

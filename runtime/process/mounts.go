@@ -50,6 +50,12 @@ func (r *Runtime) keepMounts() {
 			seen = nil
 			continue
 		}
+		if slices.ContainsFunc(tasks, func(t inhabitant) bool { return !t.e.uncovered }) {
+			now := r.cfg.Mounts.Unmounted()
+			for _, t := range tasks {
+				r.liftCovers(t, now)
+			}
+		}
 		etc := seen.changed("/etc", r.cfg.Hidden)
 		if etc {
 			seen = takeStamp("/etc", r.cfg.Hidden)
@@ -207,7 +213,7 @@ func (r *Runtime) mendMounts(t inhabitant) {
 	}
 	fault := ""
 	if lost := append(slices.Clone(files), dirs...); len(lost) > 0 {
-		if err := r.mountAgain(t, files, dirs); err != nil {
+		if err := r.mend(t, mendArgs{Files: files, Hidden: dirs}); err != nil {
 			if files, dirs, serr := r.missing(t); serr != nil || len(files)+len(dirs) == 0 {
 				return // it is ending
 			}
@@ -240,14 +246,16 @@ type mendArgs struct {
 	InitPID int      `json:"init_pid"`
 	Files   []string `json:"files,omitempty"`  // below /etc
 	Hidden  []string `json:"hidden,omitempty"` // directories
+	Covers  []string `json:"covers,omitempty"` // to lift, see coverUnmounted
 }
 
 const mendWait = 10 * time.Second
 
-func (r *Runtime) mountAgain(t inhabitant, files, dirs []string) error {
+func (r *Runtime) mend(t inhabitant, a mendArgs) error {
 	ctx, cancel := context.WithTimeout(r.ctx, mendWait)
 	defer cancel()
-	args, err := json.Marshal(mendArgs{InitPID: t.initPID, Files: files, Hidden: dirs})
+	a.InitPID = t.initPID
+	args, err := json.Marshal(a)
 	if err != nil {
 		return err
 	}
@@ -258,7 +266,7 @@ func (r *Runtime) mountAgain(t inhabitant, files, dirs []string) error {
 	defer pr.Close()
 	cmd := exec.CommandContext(ctx, r.cfg.Exe[0], append(slices.Clone(r.cfg.Exe[1:]), mendWord)...)
 	cmd.ExtraFiles = []*os.File{pr}
-	for _, n := range files {
+	for _, n := range a.Files {
 		// The task can't see its directory: it is one of those that are hidden.
 		fd, err := unix.OpenTree(unix.AT_FDCWD, filepath.Join(r.taskDir(t.id), n), unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 		if err != nil {
@@ -334,6 +342,9 @@ func mendMain([]string) int {
 	}
 	for _, d := range a.Hidden {
 		errs = append(errs, hide(d))
+	}
+	for _, d := range a.Covers {
+		errs = append(errs, unix.Unmount(d, unix.MNT_DETACH))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fail(err)

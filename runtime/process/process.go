@@ -25,6 +25,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/internal/fdmsg"
+	"github.com/shoalnet/shoal/internal/fstab"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -47,7 +48,9 @@ type Config struct {
 	// before those of ulimit.Default.
 	Ulimits []string
 	Hidden  []string // directories of the node that tasks find empty; one that does not exist is no error
-	Log     *slog.Logger
+	// Mounts are the file systems that host tasks wait for; nil: none.
+	Mounts *fstab.Table
+	Log    *slog.Logger
 }
 
 // Runtime implements runtime.Runtime.
@@ -82,6 +85,8 @@ type entry struct {
 	fault    string        // what the task has lost, see mendMounts
 	attached int           // how often somebody attached to it
 	looker   looker
+
+	uncovered bool // it has no cover on a mount point; only keepMounts uses this
 }
 
 const callTimeout = 10 * time.Second
@@ -138,6 +143,11 @@ func (r *Runtime) Create(ctx context.Context, t runtime.Task) (_ runtime.Sandbox
 	}
 	if st, err := r.Status(ctx, t.ID); err == nil {
 		return st.Sandbox, nil
+	}
+	if t.Executor == "" { // callers need not prepare a host task
+		if err := r.awaitMounts(ctx, t, func(string) {}); err != nil {
+			return runtime.Sandbox{}, err
+		}
 	}
 	dir := r.taskDir(t.ID)
 	if err := errors.Join(durable.MkdirAll(dir), keepOutput(dir)); err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"time"
 
@@ -33,4 +34,13 @@ func goesDown(notify string) bool {
 		_, _ = daemon.SdNotify(true, fmt.Sprintf("STOPPING=1\nEXTEND_TIMEOUT_USEC=%d", stopTime.Microseconds()))
 	}
 	return true
+}
+
+// ownService returns the systemd service of the machine that this process is in, or "".
+func ownService() string {
+	groups, _ := os.ReadFile("/proc/self/cgroup") // without it, there is no systemd
+	if m := regexp.MustCompile(`(?m):/system\.slice/([^/]+\.service)$`).FindSubmatch(groups); m != nil {
+		return string(m[1])
+	}
+	return ""
 }

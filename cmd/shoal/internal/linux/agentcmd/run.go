@@ -24,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/internal/announce/host"
 	"github.com/shoalnet/shoal/internal/backends"
 	backendsnft "github.com/shoalnet/shoal/internal/backends/nft"
+	"github.com/shoalnet/shoal/internal/fstab"
 	lanhost "github.com/shoalnet/shoal/internal/lan/host"
 	meshprocess "github.com/shoalnet/shoal/internal/mesh/process"
 	multicastnft "github.com/shoalnet/shoal/internal/multicast/nft"
@@ -135,6 +136,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	}
 	hidden = append(hidden, containerdDirs(ctr.Address)...)
 	cfg.Volumes.Dir, cfg.Volumes.Hidden = filepath.Join(cfg.DataDir, "volumes"), hidden
+	mounts := fstab.New("/etc")
 	executors := map[string]runtime.Executor{}
 	if ctr.Address != "" {
 		node := cfg.NodeName
@@ -142,11 +144,12 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 			node = h
 		}
 		ctr.Instance, ctr.Node, ctr.RunDir, ctr.Volumes, ctr.Hidden, ctr.Log = cfg.Instance, node, runDir, cfg.Volumes, hidden, cfg.Log
+		ctr.Mounts = mounts
 		x := container.New(ctr)
 		defer x.Close()
 		cfg.Images, executors[runtime.ExecutorContainer] = x, x
 	}
-	rt, err := process.New(process.Config{Executors: executors, Instance: cfg.Instance, Cgroup: cgroup.Root + "/" + cfg.Instance, StateDir: filepath.Join(cfg.DataDir, "tasks"), RunDir: filepath.Join(runDir, "tasks"), Hidden: hidden, Ulimits: ulimits, Exe: []string{exe}, Log: cfg.Log})
+	rt, err := process.New(process.Config{Executors: executors, Instance: cfg.Instance, Cgroup: cgroup.Root + "/" + cfg.Instance, StateDir: filepath.Join(cfg.DataDir, "tasks"), RunDir: filepath.Join(runDir, "tasks"), Hidden: hidden, Ulimits: ulimits, Mounts: mounts, Exe: []string{exe}, Log: cfg.Log})
 	if err != nil {
 		return err
 	}
@@ -181,6 +184,9 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { trim.Run(ctx) })
+	if service := ownService(); notify != "" && service != "" {
+		wg.Go(func() { mounts.Order(ctx, service, cfg.Log) })
+	}
 	if eng != nil {
 		wg.Go(func() { eng.Run(ctx) })
 	}
