@@ -1,6 +1,7 @@
 ---
 # Shoal on the hosts of inventory.ini: ansible-playbook -i inventory.ini playbook.yml
 # Run again with a newer package it upgrades one node after the other; tasks go on.
+# A unit that an administrator has masked or disabled stays so.
 - name: Install the agent
   hosts: shoal
   become: true
@@ -18,6 +19,15 @@
     - name: Install the package
       ansible.builtin.apt:
         deb: /var/cache/shoal.deb
+    - name: See whether the unit is masked or disabled
+      ansible.builtin.systemd:
+        name: shoal
+      register: shoal_unit
+    - name: Note a node whose agent an administrator has turned off
+      ansible.builtin.group_by:
+        key: shoal_off
+      when: shoal_unit.status.UnitFileState in ["masked", "masked-runtime", "disabled"] and shoal_unit.status.ActiveState != "active"
+      changed_when: false
     - name: Set the agent's arguments
       ansible.builtin.lineinfile:
         path: /etc/default/shoal
@@ -27,13 +37,25 @@
     - name: Run the agent
       ansible.builtin.systemd:
         name: shoal
-        enabled: true
         state: started
+      when: "'shoal_off' not in group_names"
+    - name: Use the new arguments
+      ansible.builtin.meta: flush_handlers
+    - name: See whether the agent is locked
+      ansible.builtin.command: shoal info -o json
+      register: shoal_info
+      changed_when: false
+      when: "'shoal_off' not in group_names"
+    - name: Stop before another manager is locked
+      ansible.builtin.fail:
+        msg: "The restart has locked this manager. Run 'shoal unlock' on it, and then this playbook again."
+      when: "'shoal_off' not in group_names and (shoal_info.stdout | from_json).locked"
   handlers:
     - name: Restart the agent
       ansible.builtin.systemd:
         name: shoal
         state: restarted
+      when: "'shoal_off' not in group_names and not shoal_unit.status.UnitFileState.startswith('masked')"
 
 - name: Make the cluster on the first manager
   hosts: shoal_managers[0]
@@ -59,7 +81,7 @@
       no_log: true
 
 - name: Join the other nodes
-  hosts: shoal
+  hosts: shoal:!shoal_off
   become: true
   serial: 1
   tasks:

@@ -4,36 +4,62 @@
 #   ./install.sh --uninstall      stop the agent and remove the program; tasks and
 #                                 /var/lib/shoal stay: 'shoal leave' before ends them
 # PREFIX (default /usr/local) is where the program goes, DESTDIR before all paths.
+# A unit that an administrator has masked or disabled stays so.
 set -eu
 cd "$(dirname "$0")"
-prefix=${PREFIX:-/usr/local} dest=${DESTDIR:-} start=1
-units=$dest/etc/systemd/system
+# shellcheck source=deploy/package/unit.sh
+. ./unit.sh
+prefix=${PREFIX:-/usr/local} dest=${DESTDIR:-} start=1 systemd=
+if [ -z "$dest" ] && [ -d /run/systemd/system ]; then systemd=1; fi
 case "${1:-}" in
-    "") ;;
+    "" | --uninstall) ;;
     --no-start) start= ;;
-    --uninstall)
-        if [ -z "$dest" ] && [ -d /run/systemd/system ]; then systemctl disable --now shoal.service || true; fi
-        rm -f "$dest$prefix/bin/shoal" "$dest/opt/cni/bin/shoal-cni" "$units/shoal.service" "$dest$prefix/share/man/man1"/shoal*.1.gz \
-            "$dest$prefix/share/bash-completion/completions/shoal" "$dest/usr/lib/sysctl.d/30-shoal.conf" "$dest/usr/lib/modules-load.d/shoal.conf"
-        exit 0 ;;
     *) echo "install.sh: unknown argument $1: use --no-start or --uninstall" >&2; exit 2 ;;
 esac
-if [ -z "$dest" ] && [ "$(id -u)" != 0 ]; then echo "install.sh: run it as root" >&2; exit 1; fi
+if [ -z "$dest" ]; then
+    if [ "$(id -u)" != 0 ]; then echo "install.sh: run it as root" >&2; exit 1; fi
+    lift_old_mask || true
+fi
+# A mask takes the unit's usual place. systemd finds the other one once the mask is gone.
+unit=$dest/etc/systemd/system/shoal.service behind_mask=$dest/usr/local/lib/systemd/system/shoal.service
+if [ "$(readlink "$unit")" = /dev/null ]; then unit=$behind_mask; fi
+
+if [ "${1:-}" = --uninstall ]; then
+    if [ -n "$systemd" ]; then
+        systemctl stop shoal.service || true
+        systemctl disable shoal.service || true
+    fi
+    rm -f "$dest$prefix/bin/shoal" "$dest/opt/cni/bin/shoal-cni" "$unit" "$behind_mask" "$dest$prefix/share/man/man1"/shoal*.1.gz \
+        "$dest$prefix/share/bash-completion/completions/shoal" "$dest/usr/lib/sysctl.d/30-shoal.conf" \
+        "$dest/usr/lib/modules-load.d/shoal.conf" "$dest/etc/needrestart/conf.d/shoal.conf" "$dest/usr/lib/NetworkManager/conf.d/30-shoal.conf"
+    if [ -n "$systemd" ]; then systemctl daemon-reload; fi
+    exit 0
+fi
+
+# It is an upgrade if the unit is there, and an agent has run.
+upgrade=
+if [ -d /var/lib/shoal ] && { [ -f "$unit" ] || [ -f "$behind_mask" ]; }; then upgrade=1; fi
 install -D -m 755 shoal "$dest$prefix/bin/shoal"
-install -d "$units" "$dest/opt/cni/bin"
+install -d "$(dirname "$unit")" "$dest/opt/cni/bin"
 ln -sf "$prefix/bin/shoal" "$dest/opt/cni/bin/shoal-cni"
-sed "s#/usr/bin/shoal#$prefix/bin/shoal#" shoal.service > "$units/shoal.service"
+rm -f "$behind_mask"
+sed "s#/usr/bin/shoal#$prefix/bin/shoal#" shoal.service > "$unit"
 [ -e "$dest/etc/default/shoal" ] || install -D -m 644 shoal.default "$dest/etc/default/shoal"
 install -D -m 644 sysctl.conf "$dest/usr/lib/sysctl.d/30-shoal.conf"
 install -D -m 644 modules-load.conf "$dest/usr/lib/modules-load.d/shoal.conf"
+install -D -m 644 needrestart.conf "$dest/etc/needrestart/conf.d/shoal.conf"
+install -D -m 644 networkmanager.conf "$dest/usr/lib/NetworkManager/conf.d/30-shoal.conf"
 install -D -m 644 completion/shoal "$dest$prefix/share/bash-completion/completions/shoal"
 install -d "$dest$prefix/share/man/man1"
 install -m 644 man/*.1.gz "$dest$prefix/share/man/man1/"
 [ -z "$dest" ] || exit 0
 getent group shoal >/dev/null || groupadd --system shoal
-if [ -n "$start" ] && [ -d /run/systemd/system ]; then
-    systemctl daemon-reload
-    systemctl enable shoal.service
-    systemctl restart shoal.service
-    echo "install.sh: the agent runs. Next: 'shoal init' on the first node, 'shoal join …' on the others."
+if [ -n "$start" ] && [ -n "$systemd" ]; then
+    load_settings
+    case $upgrade:$(systemctl is-enabled shoal.service) in
+        *:masked*) ;;
+        1:disabled) systemctl try-restart shoal.service || true ;;
+        *) systemctl reenable --quiet shoal.service; systemctl restart shoal.service || true ;;
+    esac
+    report_agent "$prefix/bin/shoal"
 fi

@@ -1,6 +1,6 @@
 # The Debian and the RPM package: scripts/package fills bin/package/stage and calls nfpm.
 name: shoal
-arch: ${ARCH}
+arch: ${NFPM_ARCH}
 platform: linux
 version: ${VERSION}
 version_schema: none
@@ -25,6 +25,9 @@ contents:
   - {src: ../../bin/shoal, dst: /usr/libexec/cni/shoal-cni, type: symlink, packager: rpm}
   - {src: bin/package/stage/shoal.service, dst: /usr/lib/systemd/system/shoal.service, file_info: {mode: 0644}}
   - {src: bin/package/stage/shoal.default, dst: /etc/default/shoal, type: config|noreplace, file_info: {mode: 0644}}
+  - {src: bin/package/stage/needrestart.conf, dst: /etc/needrestart/conf.d/shoal.conf, type: config|noreplace, file_info: {mode: 0644}}
+  - {src: bin/package/stage/networkmanager.conf, dst: /usr/lib/NetworkManager/conf.d/30-shoal.conf, file_info: {mode: 0644}}
+  - {src: bin/package/stage/unit.sh, dst: /usr/share/shoal/unit.sh, file_info: {mode: 0644}}
   - {src: bin/package/stage/sysctl.conf, dst: /usr/lib/sysctl.d/30-shoal.conf, file_info: {mode: 0644}}
   - {src: bin/package/stage/modules-load.conf, dst: /usr/lib/modules-load.d/shoal.conf, file_info: {mode: 0644}}
   - {src: bin/package/stage/completion/shoal, dst: /usr/share/bash-completion/completions/shoal, file_info: {mode: 0644}}

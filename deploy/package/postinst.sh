@@ -1,23 +1,22 @@
 #!/bin/sh
 set -e
 case "$1" in
-    configure)
-        if [ -d /run/systemd/system ]; then
-            systemctl daemon-reload
-            # Neither may fail an installation: a container has modules and settings of its host.
-            systemctl try-restart systemd-modules-load.service >/dev/null 2>&1 || true
-            /lib/systemd/systemd-sysctl /usr/lib/sysctl.d/30-shoal.conf >/dev/null 2>&1 || true
-        fi
-        if [ -z "$2" ]; then
-            # A first installation; what an administrator disabled later stays so.
+    configure|abort-remove)
+        # shellcheck source=deploy/package/unit.sh
+        . /usr/share/shoal/unit.sh
+        # An upgrade restarts only an agent that runs. Tasks, virtual IPs and names go on meanwhile.
+        action=try-restart
+        if lift_old_mask || [ -z "$2" ] || [ -e /run/shoal.installing ]; then action=restart; fi
+        rm -rf /run/shoal.installing /var/lib/shoal/purge
+        # A unit that an administrator has disabled or masked stays so, and deb-systemd-invoke doesn't start it.
+        if deb-systemd-helper --quiet was-enabled shoal.service; then
             deb-systemd-helper enable shoal.service >/dev/null || true
-            if [ -d /run/systemd/system ]; then
-                deb-systemd-invoke start shoal.service || true
-                echo "shoal: the agent runs. Next: 'shoal init' on the first node, 'shoal join …' on the others."
-            fi
-        elif [ -d /run/systemd/system ]; then
-            # Tasks, virtual IPs and names go on meanwhile.
-            deb-systemd-invoke try-restart shoal.service || true
+        fi
+        if [ -d /run/systemd/system ]; then
+            load_settings
+            deb-systemd-invoke "$action" shoal.service || true
+            # A failure would leave the package half configured, and block apt.
+            report_agent /usr/bin/shoal || true
         fi
         ;;
 esac

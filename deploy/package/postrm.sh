@@ -1,48 +1,54 @@
 #!/bin/sh
 set -e
+kept=/var/lib/shoal/purge # by prerm
+
+# leave takes the node out of its cluster, which ends its tasks and removes their networks.
+leave() {
+    args=
+    if [ -e $kept/default ]; then
+        args=$(sed -n 's/^SHOAL_AGENT_ARGS=//p' $kept/default | tail -n 1 | tr -d "\"'")
+    fi
+    # With a socket of its own, the commands reach this agent whatever root's context is.
+    set -- $kept/shoal --socket /run/shoal/purge.sock
+    # shellcheck disable=SC2086 # several arguments
+    $kept/shoal agent $args --socket /run/shoal/purge.sock >$kept/log 2>&1 &
+    agent=$!
+    i=0
+    until "$@" info >/dev/null 2>&1 || [ $i -ge 30 ]; do
+        kill -0 "$agent" 2>/dev/null || break
+        i=$((i + 1))
+        sleep 1
+    done
+    left=1
+    if ! info=$("$@" info -o json 2>/dev/null); then
+        [ ! -e /var/lib/shoal/node.json ] || left=
+    elif echo "$info" | grep -Eq '"cluster": *"[a-z0-9]|"locked": *true'; then
+        timeout 90 "$@" leave --force || left=
+    fi
+    if [ -z "$left" ]; then
+        echo "shoal: can't remove all tasks and networks of this node. A reboot removes them. The agent said:" >&2
+        tail -n 3 $kept/log >&2
+    fi
+    kill "$agent" 2>/dev/null || true
+    wait "$agent" 2>/dev/null || true
+}
+
+if [ "$1" = purge ]; then
+    if [ -x $kept/shoal ]; then leave; fi
+    if command -v deb-systemd-helper >/dev/null 2>&1; then
+        deb-systemd-helper purge shoal.service >/dev/null || true
+    fi
+    # Not what is mounted in it: that may be a volume on a server.
+    rm -rf --one-file-system /var/lib/shoal /run/shoal || echo "shoal: what is mounted there stays." >&2
+    # The package has no file there. An administrator's, such as the password of backups, may exist nowhere else.
+    if [ -d /etc/shoal ] && ! rmdir /etc/shoal 2>/dev/null; then
+        echo "shoal: /etc/shoal stays, because its files are not the package's."
+    fi
+    if getent group shoal >/dev/null; then
+        delgroup --quiet --system --only-if-empty shoal >/dev/null 2>&1 || groupdel shoal 2>/dev/null || true
+    fi
+fi
 # Of an upgrade postinst tells systemd, which need not look at all its units twice.
 if [ "$1" != upgrade ] && [ -d /run/systemd/system ]; then
     systemctl daemon-reload || true
 fi
-case "$1" in
-    remove)
-        if command -v deb-systemd-helper >/dev/null 2>&1; then
-            deb-systemd-helper mask shoal.service >/dev/null || true
-        fi
-        ;;
-    purge)
-        # The node leaves its cluster, which ends its tasks and takes down their networks.
-        if [ -x /var/lib/shoal/purge/shoal ] && [ -e /var/lib/shoal/node.json ]; then
-            SHOAL_AGENT_ARGS=
-            if [ -e /var/lib/shoal/purge/default ]; then
-                SHOAL_AGENT_ARGS=$(sed -n 's/^SHOAL_AGENT_ARGS=//p' /var/lib/shoal/purge/default | tail -n 1 | tr -d "\"'")
-            fi
-            # shellcheck disable=SC2086 # several arguments
-            /var/lib/shoal/purge/shoal agent $SHOAL_AGENT_ARGS >/var/lib/shoal/purge/log 2>&1 &
-            agent=$!
-            i=0
-            until /var/lib/shoal/purge/shoal info >/dev/null 2>&1 || [ $i -ge 30 ]; do
-                kill -0 "$agent" 2>/dev/null || break
-                i=$((i + 1))
-                sleep 1
-            done
-            if /var/lib/shoal/purge/shoal info 2>/dev/null | grep -q '^Cluster: *[a-z0-9]'; then
-                timeout 90 /var/lib/shoal/purge/shoal leave --force || {
-                    echo "shoal: the node's tasks or networks are not all removed:" >&2
-                    tail -n 3 /var/lib/shoal/purge/log >&2
-                }
-            fi
-            kill "$agent" 2>/dev/null || true
-            wait "$agent" 2>/dev/null || true
-        fi
-        if command -v deb-systemd-helper >/dev/null 2>&1; then
-            deb-systemd-helper purge shoal.service >/dev/null || true
-            deb-systemd-helper unmask shoal.service >/dev/null || true
-        fi
-        # Not what is mounted in it: that may be a volume on a server.
-        rm -rf --one-file-system /var/lib/shoal /run/shoal /etc/shoal
-        if getent group shoal >/dev/null; then
-            delgroup --quiet --system --only-if-empty shoal >/dev/null 2>&1 || groupdel shoal 2>/dev/null || true
-        fi
-        ;;
-esac

@@ -12,3 +12,7 @@ case "$1" in
         fi
         ;;
 esac
+# postinst can't tell an upgrade from an installation after a removal, which has stopped the agent.
+if [ "$1" = install ] && [ -d /run/systemd/system ]; then
+    touch /run/shoal.installing
+fi
