@@ -57,7 +57,7 @@ run_machine() {
     ip link add "$node" type veth peer name eth0 address "52:54:00:00:02:0${node#node}" netns "$node"
     ip link set "$node" master switch up
     ( enter_group "$node-$BASHPID"
-      echo "$BASHPID" > "/run/$node/pid"
+      echo "$BASHPID" > "/run/$node/pid.new"; mv "/run/$node/pid"{.new,}
       # Of the kernel's settings, the machine can write only those of its network.
       SYSTEMD_NSPAWN_API_VFS_WRITABLE=network exec systemd-nspawn --quiet --boot --register=no --keep-unit --console=pipe \
         --directory "/run/$node/disk" --machine "$node" --network-namespace-path "/run/netns/$node" \
@@ -74,7 +74,7 @@ run_machine() {
 on() {
   local init
   init=$(pgrep -P "$(<"/run/$1/pid")") || return
-  timeout --foreground "${LIMIT:-300}" nsenter --target "$init" --all --root --wd env -i HOME=/root LANG=C.UTF-8 DEBIAN_FRONTEND=noninteractive \
+  timeout --foreground --kill-after 5 "${LIMIT:-300}" nsenter --target "$init" --all --root --wd env -i HOME=/root LANG=C.UTF-8 DEBIAN_FRONTEND=noninteractive \
     PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin bash -euo pipefail -c "${*:2}"
 }
 
@@ -87,16 +87,16 @@ boot() {
   for node; do await "$node boots" booted "$node"; done
 }
 
-boot_id() { on "$1" cat /proc/sys/kernel/random/boot_id; }
-has_another_boot() { local id; id=$(boot_id "$1") && [ "$id" != "$2" ] && on "$1" systemctl is-active basic.target; }
+has_another_boot() { [ "$(<"/run/$1/pid")" != "$2" ] && on "$1" systemctl is-active basic.target; }
 
-# reboot NODE returns early in the next boot.
+# reboot NODE returns early in the next boot. No command may enter a machine that goes down: systemd stops all its
+# processes for a moment, and nsenter then stops itself for good.
 reboot() {
-  local id
-  id=$(boot_id "$1")
-  on "$1" systemctl reboot || true # the command may end with its machine
+  local pid
+  pid=$(<"/run/$1/pid")
+  kill -s RTMIN+5 "$(pgrep -P "$pid")" # as 'systemctl reboot', see systemd(1)
   # Less than the 90 s that systemd waits for a process that doesn't end.
-  LIMIT=80 await "$1 boots again" has_another_boot "$1" "$id"
+  LIMIT=80 await "$1 boots again" has_another_boot "$1" "$pid"
 }
 
 # discard NODE... switches machines off, and deletes their disks.

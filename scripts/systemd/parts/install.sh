@@ -76,7 +76,7 @@ ok "the installation tells of an agent that fails to start"
 is_purged() {
   same "processes on $1" "$(helpers "$1"; programs "$1"; on "$1" 'pgrep -x sleep || true')" ""
   same "leftovers on $1" "$(on "$1" 'set +e; ip netns; nft list tables; ip -o link | grep -Ev "^[0-9]+: (lo|eth0|[a-z0-9]*(tun|tnl|sit|gre|vti)[a-z0-9]*0)[:@]"
-    getent group shoal; systemctl list-units --all --no-legend "shoal*"; ctr -n shoal containers ls -q
+    getent group shoal; systemctl list-units --all --state=loaded --no-legend "shoal*"; ctr -n shoal containers ls -q
     find /etc /var/lib /run /usr/bin /usr/share -xdev -name "*shoal*" ! -path /etc/shoal ! -path "/run/containerd/*" ! -path "/var/lib/containerd/*"; true')" ""
 }
 await "web runs" running web 2
