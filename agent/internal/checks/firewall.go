@@ -60,6 +60,7 @@ func (f Firewall) firewallFindings(ctx context.Context, n *doctor.Node) []doctor
 	if out == nil {
 		host := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}} // its rules are read once
 		out = append(f.tracedFindings(ctx, n, host), closedPortFindings(ctx, f.Tracer, n.View(), host)...)
+		out = append(out, tunnelFindings(ctx, f.Tracer, n.View(), n.Self.Cluster.DataPathPort, host)...)
 		if f.ServesRoutes != nil && f.ServesRoutes() {
 			out = append(out, closedRouteFindings(ctx, f.Tracer, n.View(), host)...)
 		}

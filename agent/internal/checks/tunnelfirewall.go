@@ -1,0 +1,45 @@
+package checks
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/shoalnet/shoal/agent/internal/doctor"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
+	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/spec"
+	"github.com/shoalnet/shoal/trace"
+)
+
+// tunnelFindings reports a firewall that drops the packets of encrypted networks after WireGuard has decrypted them.
+// They then come from an address inside of WireGuard, which a rule for the nodes' addresses doesn't match.
+func tunnelFindings(ctx context.Context, tracer trace.Walker, v *spec.View, port int, host trace.Node) []doctor.Finding {
+	if tracer == nil || v == nil {
+		return nil
+	}
+	i := slices.IndexFunc(v.Networks, spec.Network.SendsEncrypted)
+	if i < 0 {
+		return nil
+	}
+	host.VXLANPort = port
+	g := v.Encryption.Use
+	self, known := v.Peer(v.Self)
+	for _, p := range v.Peers {
+		if _, ok := p.Keys.Of(g); !ok || !known || p.ID == v.Self || v.Meshed(p) {
+			continue
+		}
+		from, to := spec.EncryptedAddr(p.Number, g).Addr().String(), spec.EncryptedAddr(self.Number, g).Addr().String()
+		// The walk ends at the host, which is all that it knows. So the packet inside doesn't matter.
+		r, err := tracer.Walk(ctx, &shoalv1.TraceRequest{Protocol: spec.UDP, Src: from, Dst: to,
+			Tunnel: &shoalv1.TraceTunnel{From: from, To: to, Vni: v.Networks[i].WireVNI()}}, host)
+		if err != nil || causeof.Trace(r).Code != cause.HostFirewall {
+			return nil // one node stands for all
+		}
+		return []doctor.Finding{blockedPort(port, "packets of encrypted networks don't arrive after WireGuard has decrypted them: "+r.GetReason(),
+			fmt.Sprintf("accept %d/udp from any address on the interfaces %s0 and %[2]s1", port, reserved.DevWireGuard))}
+	}
+	return nil
+}
