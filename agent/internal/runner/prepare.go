@@ -148,11 +148,8 @@ func (r *runner) files(ctx context.Context, t spec.Task) ([][]byte, error) {
 	}
 }
 
-// fetch gets what the task needs, its image, for as long as it is wanted.
+// fetch gets what the task needs, its image and the node's mounts, for as long as it is wanted.
 func (r *runner) fetch(ctx context.Context, t *runtime.Task) error {
-	if t.Executor == "" && !t.Spec.Owner.Foreign() {
-		return nil
-	}
 	pctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	progress := make(chan string, 1)

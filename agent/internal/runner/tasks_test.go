@@ -242,6 +242,9 @@ func (b *bench) task(id string, fn func(*fakeTask)) error {
 }
 
 func (b *bench) Prepare(ctx context.Context, t runtime.Task, _ func(string)) (spec.TaskSpec, error) {
+	if t.Executor == "" && !t.Spec.Owner.Foreign() {
+		return t.Spec, nil // the node has all its mounts
+	}
 	s := t.Spec.Clone()
 	s.Command = append(slices.Clone(b.image), s.Command...)
 	return s, b.do(ctx, fmt.Sprintf("prepare %s %q", t.ID, t.Spec.Command))
