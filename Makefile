@@ -4,7 +4,7 @@ SHELL := /bin/bash
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 
-.PHONY: FORCE check test-scenarios test-days test-fuzz test-all test-lint test-compat test-unit-long test-vm-long test-advised test-race test-upgrade test-demo
+.PHONY: FORCE check test-scenarios test-days test-fuzz test-all test-lint test-compat test-unit-long test-vm-long test-advised test-race test-upgrade test-demo test-systemd test-mutants
 .PHONY: ui ui-pictures ebpf test-long test-data test-clients test-windows test-kubernetes kind record-swarm test-kernels vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
 
 help: ## show this
@@ -119,6 +119,12 @@ test-kubernetes: ## deploy/kubernetes: its manifest, at a real API server
 
 record-swarm: ## record anew what Debian's dockerd answers to the docker commands of integration/testdata/swarm
 	@scripts/test swarm
+
+test-systemd: ## the package on machines with systemd: upgrades, removals, reboots, firewalls
+	@scripts/test systemd
+
+test-mutants: ## plant 200 small faults, and want the tests to catch 90 % (SHOAL_SEED=7)
+	@scripts/test mutants
 
 test-compose: ## deploy/compose: three nodes in containers, made from the package
 	@scripts/test compose

@@ -135,6 +135,9 @@ fuzz() {
 }
 go_fuzz() { GODEBUG=fuzzseed=$SHOAL_SEED go_test "$1" "$2" -fuzz "$2" -fuzztime "$3" -fuzzminimizetime 100x; }
 
+# Plants faults in the data plane, the mesh and the rights: see scripts/mutants.
+suite_mutants() { finish; SHOAL_SEED=$seed check mutants scripts/mutants; }
+
 # Three tests at a time: those that share a lab one after the other, and two with labs of their own beside them.
 suite_e2e() {
   build_e2e || return
@@ -352,6 +355,9 @@ suite_demo() {
 }
 
 suite_package() { scripts/setup package || return; check package scripts/test-package; }
+# On machines with systemd. systemd:install,reboot runs these parts of scripts/test-systemd.
+# shellcheck disable=SC2046 # one word for each part
+suite_systemd() { finish; check systemd scripts/test-systemd $(tr , ' ' <<<"${1:-}"); }
 suite_compose() { scripts/setup compose || return; check compose scripts/test-compose; }
 suite_vms() { scripts/setup vm vms || return; finish; check vms scripts/test-vms; }
 
