@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -123,43 +125,63 @@ func (l *Lab) endContainerd() error {
 	if alive(l.Containerd) {
 		errs = append(errs, l.KillContainerd())
 	}
-	// containerd's shims name its socket, and their containers go with them.
-	for _, pid := range l.containerdShims() {
-		for _, child := range childrenOf(pid) {
-			_ = syscall.Kill(child, syscall.SIGKILL)
-		}
-		_ = syscall.Kill(pid, syscall.SIGKILL)
-	}
-	for limit := time.Now().Add(5 * time.Second); len(l.containerdShims()) > 0 && time.Now().Before(limit); {
-		time.Sleep(10 * time.Millisecond)
-	}
-	// A shim that is killed leaves its socket, whose name is in the container's bundle.
-	bundles, _ := filepath.Glob(filepath.Join(l.containerdDir(), "state/io.containerd.runtime.v2.task/*/*/address"))
-	for _, b := range bundles {
-		if text, err := os.ReadFile(b); err == nil {
-			if socket, ok := strings.CutPrefix(strings.TrimSpace(string(text)), "unix://"); ok {
-				_ = os.Remove(socket)
-			}
-		}
-	}
+	l.killShims("")
 	for _, n := range l.NodeList {
 		errs = append(errs, os.RemoveAll(filepath.Join(runcDir, n.Netns)))
 	}
 	return errors.Join(errs...)
 }
 
+// endContainers ends a node's containers with their shims. A containerd that runs then removes what it has of them.
+func (l *Lab) endContainers(n *Node) error {
+	l.killShims(n.Netns)
+	for limit := time.Now().Add(patience); alive(l.Containerd) && len(l.bundles(n.Netns)) > 0; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(limit) {
+			return fmt.Errorf("%s: containerd keeps the dead containers %v: see %s", n.Name, l.bundles(n.Netns), l.containerdDir()+"/log")
+		}
+	}
+	return os.RemoveAll(filepath.Join(runcDir, n.Netns))
+}
+
+// bundles returns the directories of the containers that run in a namespace of containerd; "": in any.
+func (l *Lab) bundles(namespace string) []string {
+	dirs, _ := filepath.Glob(filepath.Join(l.containerdDir(), "state/io.containerd.runtime.v2.task", cmp.Or(namespace, "*"), "*"))
+	return dirs
+}
+
+// killShims kills containerd's shims of one of its namespaces, and their containers; "": of all.
+func (l *Lab) killShims(namespace string) {
+	// A shim that is killed leaves its socket, whose name is in the container's bundle.
+	for _, b := range l.bundles(namespace) {
+		if text, err := os.ReadFile(filepath.Join(b, "address")); err == nil {
+			if socket, ok := strings.CutPrefix(strings.TrimSpace(string(text)), "unix://"); ok {
+				_ = os.Remove(socket)
+			}
+		}
+	}
+	for _, pid := range l.containerdShims(namespace) {
+		for _, child := range childrenOf(pid) {
+			_ = syscall.Kill(child, syscall.SIGKILL)
+		}
+		_ = syscall.Kill(pid, syscall.SIGKILL)
+	}
+	for limit := time.Now().Add(5 * time.Second); len(l.containerdShims(namespace)) > 0 && time.Now().Before(limit); {
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
 // runcDir is where runc keeps what runs, by containerd's namespaces, when containerd
 // starts it.
 const runcDir = "/run/containerd/runc"
 
-// unmountBelow unmounts what is mounted below a directory, the inner mounts first.
-func unmountBelow(dir string) error {
+// unmountBelow unmounts what is mounted below a directory, the inner mounts first. It keeps the mounts at some paths.
+func unmountBelow(dir string, keep ...string) error {
 	b, err := os.ReadFile("/proc/self/mountinfo")
 	errs := []error{err}
 	lines := strings.Split(string(b), "\n")
 	for i := len(lines) - 1; i >= 0; i-- {
 		// proc(5): the fifth field is the mount point.
-		if f := strings.Fields(lines[i]); len(f) > 4 && strings.HasPrefix(f[4], dir+"/") {
+		if f := strings.Fields(lines[i]); len(f) > 4 && strings.HasPrefix(f[4], dir+"/") && !slices.Contains(keep, f[4]) {
 			if err := syscall.Unmount(f[4], syscall.MNT_DETACH); err != nil {
 				errs = append(errs, fmt.Errorf("unmount %s: %w", f[4], err))
 			}
@@ -168,15 +190,16 @@ func unmountBelow(dir string) error {
 	return errors.Join(errs...)
 }
 
-// containerdShims are the processes that hold containers of this lab.
-func (l *Lab) containerdShims() (out []int) {
+// containerdShims are the processes that hold containers of this lab in a namespace of containerd; "": in any.
+func (l *Lab) containerdShims(namespace string) (out []int) {
 	pids, err := proc.PIDs()
 	if err != nil {
 		return nil
 	}
 	for _, pid := range pids {
 		cmd := strings.Join(proc.Args(pid), " ")
-		if strings.Contains(cmd, "containerd-shim") && strings.Contains(cmd, l.containerdSocket()) {
+		if strings.Contains(cmd, "containerd-shim") && strings.Contains(cmd, l.containerdSocket()) &&
+			(namespace == "" || strings.Contains(cmd, " -namespace "+namespace+" ")) {
 			out = append(out, pid)
 		}
 	}

@@ -44,7 +44,8 @@ import (
 const MaxNodes = 250
 
 // Underlay is the network that the nodes are on; Outside is the address of the
-// underlay namespace, which is every node's default gateway.
+// underlay namespace, which is every node's default gateway. A lab with Options.Public has others: see
+// [Lab.Subnet] and [Lab.Gateway].
 var (
 	Underlay = netip.MustParsePrefix("172.30.0.0/24")
 	Outside  = netip.MustParseAddr("172.30.0.254")
@@ -86,6 +87,11 @@ type Options struct {
 	Sites []Site
 	// Mesh creates a cluster with the mesh. Only node1 is told which address to advertise.
 	Mesh bool
+	// Cards is what the nodes' veth devices behave like: CardsVeth or CardsVirtio; CardsVeth. The devices of a Cable
+	// stay as they are.
+	Cards string
+	// Public gives the underlay public addresses. They are from the ranges for documentation, and never leave the lab.
+	Public bool
 }
 
 // Node is one node of a lab.
@@ -115,7 +121,9 @@ type Lab struct {
 	Mesh       bool     `json:"mesh,omitempty"`
 	Sites      []Router `json:"sites,omitempty"`
 	// Cuts are the pairs of nodes that partitions separate, in a lab with sites.
-	Cuts [][2]string `json:"cuts,omitempty"`
+	Cuts   [][2]string `json:"cuts,omitempty"`
+	Cards  string      `json:"cards,omitempty"` // see Options; "": CardsVeth
+	Public bool        `json:"public,omitempty"`
 
 	progress io.Writer
 }
@@ -258,6 +266,8 @@ func Up(ctx context.Context, o Options) (_ *Lab, err error) {
 	switch {
 	case !slices.Contains([]string{IPv4, IPv6, Dual}, o.IP):
 		return nil, fmt.Errorf("IP version %q: use %s, %s or %s", o.IP, IPv4, IPv6, Dual)
+	case !slices.Contains([]string{"", CardsVeth, CardsVirtio}, o.Cards):
+		return nil, fmt.Errorf("cards %q: use %s or %s", o.Cards, CardsVeth, CardsVirtio)
 	case o.IP != IPv4 && o.MTU < minMTU6:
 		return nil, fmt.Errorf("MTU %d is too small for IPv6: use %d to %d bytes", o.MTU, minMTU6, maxMTU)
 	case os.Geteuid() != 0:
@@ -286,7 +296,8 @@ func Up(ctx context.Context, o Options) (_ *Lab, err error) {
 	if _, err := os.Stat(filepath.Join(dir, "lab.json")); err == nil {
 		return nil, fmt.Errorf("lab %s is up already: use it, or run 'shoal lab down%s' first", o.Name, nameFlag(o.Name))
 	}
-	l := &Lab{Name: o.Name, Dir: dir, Binary: o.Binary, MTU: o.MTU, IP: o.IP, Mesh: o.Mesh, progress: o.Progress}
+	l := &Lab{Name: o.Name, Dir: dir, Binary: o.Binary, MTU: o.MTU, IP: o.IP, Mesh: o.Mesh, Cards: o.Cards, Public: o.Public,
+		progress: o.Progress}
 	if o.DataPath != "" {
 		l.Args = append(l.Args, "--data-path", o.DataPath)
 	}
@@ -398,9 +409,10 @@ func (l *Lab) advertise(n *Node) []string {
 
 func (l *Lab) node(i int) Node {
 	name := "node" + strconv.Itoa(i)
-	a := Underlay.Addr().As4()
+	v4, v6 := l.families()
+	a := v4.Addr().As4()
 	a[3] = byte(i)
-	b := Underlay6.Addr().As16()
+	b := v6.Addr().As16()
 	b[15] = byte(i)
 	dir := filepath.Join(l.Dir, name)
 	n := Node{Name: name, Netns: l.prefix() + "-" + name, Addr: netip.AddrFrom4(a), Dir: dir, Socket: filepath.Join(dir, "shoal.sock")}
@@ -628,7 +640,7 @@ func (l *Lab) Run(ctx context.Context, node string, argv ...string) (string, err
 }
 
 // Kill is a node's sudden death: its agent and all of its tasks get SIGKILL,
-// and its link goes down.
+// and its link goes down. Its kernel keeps its state, unlike after [Lab.PowerCut].
 func (l *Lab) Kill(ctx context.Context, node string) error {
 	n, err := l.find(node)
 	if err != nil {
@@ -773,46 +785,10 @@ func (l *Lab) works(pid int, dir string) bool {
 	})
 }
 
-// PowerOff is what a loss of power is to all of the lab's machines: every process ends,
-// and what is in memory only is gone: namespaces, mounts, run directories, control groups.
-func (l *Lab) PowerOff(ctx context.Context) error {
-	if err := l.powerOff(ctx); err != nil {
-		return err
-	}
-	return l.change(func() error {
-		for i := range l.NodeList {
-			l.NodeList[i].PID = 0
-		}
-		return nil
-	})
-}
-
-func (l *Lab) powerOff(ctx context.Context) error {
-	var nodes []*Node
-	for i := range l.NodeList {
-		nodes = append(nodes, &l.NodeList[i])
-	}
-	errs := []error{l.killAll(ctx, nodes...), l.endContainerd()}
-	for _, n := range nodes { // whoever could make more is dead
-		for _, ns := range l.namespaces(n) {
-			errs = append(errs, nl.Remove(ns))
-		}
-		errs = append(errs, cgroup.Clear(cgroup.Root+"/"+n.Netns))
-	}
-	errs = append(errs, unmountBelow(l.Dir)) // what containers, and tasks that were killed, had
-	for _, n := range nodes {
-		errs = append(errs, os.RemoveAll(filepath.Join(n.Dir, "run")))
-	}
-	errs = append(errs, os.RemoveAll(filepath.Join(l.containerdDir(), "state")))
-	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("lab %s: %w", l.Name, err)
-	}
-	return nil
-}
-
 // Down removes all of a lab, also of one that is only half there.
 func (l *Lab) Down(ctx context.Context) error {
-	errs := []error{l.powerOff(ctx)}
+	all, _ := l.findAll(nil) // it fails only for a name
+	errs := []error{l.loseMemory(ctx, all), unmountBelow(l.Dir)}
 	for _, n := range l.NodeList {
 		errs = append(errs, nl.Remove(n.Netns))
 	}

@@ -33,7 +33,7 @@ func (l *Lab) makeRouter(ctx context.Context, r *Router) error {
 		return fmt.Errorf("site %s: add uplink: %w", r.Name, err)
 	}
 	err := nl.Do(l.underlay(), func() error {
-		// Nodes must keep sending by way of Outside, which knows an open site's current address.
+		// Nodes must keep sending by way of the gateway, which knows an open site's current address.
 		return errors.Join(l.plug(port, bridge),
 			nl.SetSysctl("net.ipv4.conf.all.send_redirects", "0"), nl.SetSysctl("net.ipv4.conf."+bridge+".send_redirects", "0"))
 	})
@@ -43,7 +43,7 @@ func (l *Lab) makeRouter(ctx context.Context, r *Router) error {
 			_ = nl.SetSysctl("net.bridge.bridge-nf-call-iptables", "0")
 			return errors.Join(nl.SetSysctl("net.ipv4.ip_forward", "1"), nl.SetSysctl("net.ipv4.icmp_ratelimit", "0"),
 				l.addBridge(bridge, netip.PrefixFrom(r.gateway(), r.Range.Bits())),
-				l.addBridge(wan, netip.PrefixFrom(r.Public, Underlay.Bits())), l.plug(uplink, wan))
+				l.addBridge(wan, netip.PrefixFrom(r.Public, l.Subnet().Bits())), l.plug(uplink, wan))
 		})
 	}
 	if err != nil {
@@ -92,7 +92,7 @@ func (l *Lab) plug(device, into string) error {
 func (l *Lab) configure(ctx context.Context, r *Router) error {
 	err := l.route(r)
 	if err == nil {
-		err = runNft(ctx, r.Netns, r.rules())
+		err = runNft(ctx, r.Netns, r.rules(l.Subnet()))
 	}
 	if err == nil {
 		err = l.setDelay(ctx, r)
@@ -112,8 +112,8 @@ func (l *Lab) route(r *Router) error {
 			route  netlink.Route
 		}{
 			{bridge, netlink.Route{Dst: ipNet(r.Range), Scope: netlink.SCOPE_LINK}},
-			{wan, netlink.Route{Dst: ipNet(Underlay), Scope: netlink.SCOPE_LINK}},
-			{wan, netlink.Route{Gw: Outside.AsSlice()}},
+			{wan, netlink.Route{Dst: ipNet(l.Subnet()), Scope: netlink.SCOPE_LINK}},
+			{wan, netlink.Route{Gw: l.Gateway().AsSlice()}},
 		} {
 			dev, err := netlink.LinkByName(x.device)
 			if err != nil {
@@ -144,13 +144,13 @@ func (l *Lab) movePublic(r *Router, to netip.Addr) error {
 		if err != nil {
 			return fmt.Errorf("device %s: %w", wan, err)
 		}
-		if err := netlink.AddrDel(dev, &netlink.Addr{IPNet: ipNet(netip.PrefixFrom(r.Public, Underlay.Bits()))}); err != nil && !nl.Absent(err) {
+		if err := netlink.AddrDel(dev, &netlink.Addr{IPNet: ipNet(netip.PrefixFrom(r.Public, l.Subnet().Bits()))}); err != nil && !nl.Absent(err) {
 			return fmt.Errorf("remove address %s: %w", r.Public, err)
 		}
 		if err := netlink.ConntrackTableFlush(netlink.ConntrackTable); err != nil {
 			return fmt.Errorf("flush connections: %w", err)
 		}
-		return addAddr(dev, netip.PrefixFrom(to, Underlay.Bits()))
+		return addAddr(dev, netip.PrefixFrom(to, l.Subnet().Bits()))
 	})
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func (l *Lab) movePublic(r *Router, to netip.Addr) error {
 }
 
 // rules returns a script that replaces the router's rules in one transaction.
-func (r *Router) rules() string {
+func (r *Router) rules(underlay netip.Prefix) string {
 	var input, forward, output, nat, frames string
 	if n := int(r.Loss * 10_000); n > 0 {
 		forward += fmt.Sprintf("numgen random mod 1000000 <= %d drop\n", n-1)
@@ -176,7 +176,7 @@ func (r *Router) rules() string {
 	}
 	if r.NAT == NATKeep || r.NAT == NATRandom {
 		// A packet that is dropped here gets no conntrack entry, which would take the port from a node.
-		input = fmt.Sprintf("iifname %q ct state != { established, related } drop\niifname %q ip daddr %s drop\n", wan, bridge, Underlay)
+		input = fmt.Sprintf("iifname %q ct state != { established, related } drop\niifname %q ip daddr %s drop\n", wan, bridge, underlay)
 		forward += fmt.Sprintf("ct state invalid drop\niifname %q ct state != { established, related } drop\n", wan)
 	}
 	if r.NAT != NATOpen {

@@ -115,8 +115,8 @@ func (l *Lab) checkNewSite(s Site, o Options) error {
 		return fmt.Errorf("site %s: NAT %q: use %s, %s, %s or %s", s.Name, s.NAT, NATKeep, NATPlain, NATRandom, NATOpen)
 	case len(s.Nodes) == 0 || len(s.Nodes) > maxSiteNodes:
 		return fmt.Errorf("site %s has %d nodes: give it 1 to %d", s.Name, len(s.Nodes), maxSiteNodes)
-	case !s.Range.Addr().Is4() || s.Range.Overlaps(Underlay):
-		return fmt.Errorf("site %s: range %s: use an IPv4 range outside of the underlay's %s", s.Name, s.Range, Underlay)
+	case !s.Range.Addr().Is4() || s.Range.Overlaps(l.Subnet()):
+		return fmt.Errorf("site %s: range %s: use an IPv4 range outside of the underlay's %s", s.Name, s.Range, l.Subnet())
 	case 1<<(32-s.Range.Bits()) < len(s.Nodes)+3:
 		return fmt.Errorf("site %s: range %s is too small for a router and %d nodes: use a larger one", s.Name, s.Range, len(s.Nodes))
 	case o.Mesh && slices.Contains(s.Nodes, l.NodeList[0].Name):
@@ -140,7 +140,7 @@ func (s *Site) gateway() netip.Addr { return s.Range.Addr().Next() }
 // freeAddr returns a public address for a router. It counts down from the lowest one in use, so that
 // an address comes back only after the neighbours have long forgotten it.
 func (l *Lab) freeAddr() (netip.Addr, error) {
-	a, used := Outside, map[netip.Addr]bool{}
+	a, used := l.Gateway(), map[netip.Addr]bool{}
 	for i, n := range l.NodeList {
 		used[n.Addr], used[l.node(i+1).Addr] = true, true
 	}
@@ -151,14 +151,14 @@ func (l *Lab) freeAddr() (netip.Addr, error) {
 		}
 	}
 	for range 254 {
-		if a = a.Prev(); a == Underlay.Addr() {
-			a = Outside.Prev()
+		if a = a.Prev(); a == l.Subnet().Addr() {
+			a = l.Gateway().Prev()
 		}
 		if !used[a] {
 			return a, nil
 		}
 	}
-	return a, fmt.Errorf("the underlay %s has no free address: use fewer nodes or sites", Underlay)
+	return a, fmt.Errorf("the underlay %s has no free address: use fewer nodes or sites", l.Subnet())
 }
 
 // Router returns the site with this name.

@@ -19,6 +19,7 @@ import (
 
 const (
 	bridge         = "br0"
+	card           = "eth0" // of each node
 	partitionTable = "shoal-lab"
 )
 
@@ -27,7 +28,9 @@ func (l *Lab) makeUnderlay() error {
 		return err
 	}
 	return nl.Do(l.underlay(), func() error {
-		br := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: bridge, MTU: l.MTU}}
+		// Otherwise the bridge's MAC address would change with its ports, which a power cut replaces.
+		mac := net.HardwareAddr{2, 0x73, 0, 0, 0, 0xfe}
+		br := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: bridge, MTU: l.MTU, HardwareAddr: mac}}
 		if err := netlink.LinkAdd(br); err != nil {
 			return fmt.Errorf("underlay: add bridge: %w", err)
 		}
@@ -64,8 +67,23 @@ type link struct {
 	outside netip.Addr
 }
 
+// families returns the underlay's IPv4 and IPv6 networks. The public ones are from RFC 5737 and RFC 3849.
+func (l *Lab) families() (v4, v6 link) {
+	if l.Public {
+		return link{netip.MustParsePrefix("203.0.113.0/24"), netip.MustParseAddr("203.0.113.254")},
+			link{netip.MustParsePrefix("2001:db8:113::/64"), netip.MustParseAddr("2001:db8:113::fe")}
+	}
+	return link{Underlay, Outside}, link{Underlay6, Outside6}
+}
+
+// Subnet returns the underlay's network. It is of IPv4, unless the lab has only IPv6.
+func (l *Lab) Subnet() netip.Prefix { return l.links()[0].Prefix }
+
+// Gateway returns the address of the underlay's namespace in [Lab.Subnet].
+func (l *Lab) Gateway() netip.Addr { return l.links()[0].outside }
+
 func (l *Lab) links() []link {
-	v4, v6 := link{Underlay, Outside}, link{Underlay6, Outside6}
+	v4, v6 := l.families()
 	switch l.IP {
 	case IPv6:
 		return []link{v6}
@@ -145,9 +163,17 @@ func (l *Lab) makeNode(n *Node, cable func(nodeNetns, device, underlayNetns, por
 	if cable == nil {
 		cable = vethPair
 	}
-	if err := cable(n.Netns, "eth0", l.switchOf(n), n.Name); err != nil {
+	if err := cable(n.Netns, card, l.switchOf(n), n.Name); err != nil {
 		return fmt.Errorf("%s: add link: %w", n.Name, err)
 	}
+	if err := l.plugNode(n); err != nil {
+		return err
+	}
+	return l.setLink(n, true)
+}
+
+// plugNode sets up both ends of a node's cable, and leaves them down.
+func (l *Lab) plugNode(n *Node) error {
 	err := nl.Do(l.switchOf(n), func() error {
 		br, err := netlink.LinkByName(bridge)
 		if err != nil {
@@ -160,7 +186,7 @@ func (l *Lab) makeNode(n *Node, cable func(nodeNetns, device, underlayNetns, por
 		if err := errors.Join(netlink.LinkSetMTU(port, l.MTU), netlink.LinkSetMaster(port, br)); err != nil {
 			return fmt.Errorf("%s: plug into the bridge: %w", n.Name, err)
 		}
-		return netlink.LinkSetUp(port)
+		return l.fitCard(port)
 	})
 	if err != nil {
 		return err
@@ -169,17 +195,14 @@ func (l *Lab) makeNode(n *Node, cable func(nodeNetns, device, underlayNetns, por
 		if err := enable6(l.IP); err != nil {
 			return err
 		}
-		eth, err := netlink.LinkByName("eth0")
+		eth, err := netlink.LinkByName(card)
 		if err != nil {
 			return fmt.Errorf("%s: eth0: %w", n.Name, err)
 		}
 		if err := netlink.LinkSetMTU(eth, l.MTU); err != nil {
 			return fmt.Errorf("%s: MTU of eth0: %w", n.Name, err)
 		}
-		if err := netlink.LinkSetUp(eth); err != nil {
-			return fmt.Errorf("%s: eth0 up: %w", n.Name, err)
-		}
-		return l.address(n, eth)
+		return l.fitCard(eth)
 	})
 }
 
@@ -216,10 +239,10 @@ func (l *Lab) setLink(n *Node, up bool) error {
 		return err
 	}
 	return nl.Do(n.Netns, func() error {
-		if err := set("eth0"); err != nil || !up {
+		if err := set(card); err != nil || !up {
 			return err
 		}
-		eth, err := netlink.LinkByName("eth0")
+		eth, err := netlink.LinkByName(card)
 		if err != nil {
 			return err
 		}
@@ -248,7 +271,7 @@ func (l *Lab) Readdress(node string, to netip.Addr) error {
 		return err
 	}
 	return nl.Do(n.Netns, func() error {
-		eth, err := netlink.LinkByName("eth0")
+		eth, err := netlink.LinkByName(card)
 		if err != nil {
 			return err
 		}

@@ -21,7 +21,8 @@ func New(c *cli.Env) *cobra.Command {
 	var name string
 	cmd := cli.Group("lab", "Run several nodes on this machine, to try Shoal", nil,
 		labUp(c, &name), labLs(c, &name), labExec(c, &name), labNode(c, &name, "kill NODE", "Kill a node's agent and tasks, and cut its network link"),
-		labNode(c, &name, "start NODE", "Start a killed node again"), labPartition(c, &name), labHeal(c, &name), labSite(c, &name), labDelayLine(), labLoad(c, &name), labDown(c, &name))
+		labPowerCut(&name), labNode(c, &name, "start NODE", "Start a node again, after kill or power-cut"),
+		labPartition(c, &name), labHeal(c, &name), labSite(c, &name), labDelayLine(), labLoad(c, &name), labDown(c, &name))
 	cmd.Example = `  shoal lab up --nodes 3
   shoal lab exec node2 -- shoal node ls
   shoal lab kill node3
@@ -76,12 +77,15 @@ func labUp(c *cli.Env, name *string) *cobra.Command {
 	f.StringArrayVar(&o.AgentArgs, "agent-arg", nil, "additional argument for every agent, like --agent-arg=--gossip-port=7947 (repeatable)")
 	f.IntVar(&o.MTU, "mtu", 1500, "MTU of the network between the nodes, in bytes")
 	f.StringVar(&o.IP, "ip", lab.IPv4, "IP version of the network between the nodes: ipv4, ipv6 or dual")
+	f.StringVar(&o.Cards, "cards", lab.CardsVeth, "the nodes' network cards: veth, or virtio to compute and check checksums, and offload no tunnels")
+	f.BoolVar(&o.Public, "public", false, "give the network between the nodes public addresses, from 203.0.113.0/24 and 2001:db8:113::/64")
 	f.BoolVar(&o.Mesh, "mesh", false, "create the cluster with the mesh, so that nodes behind a NAT can join")
 	f.StringArrayVar(&sites, "site", nil, "put nodes behind a router, like name=home,nodes=2+3; further keys: nat=keep|plain|random|open, range=CIDR, mtu=1492, udp=off, icmp=off, delay=50ms (each way), jitter=10ms, loss=1% (repeatable)")
 	f.BoolVar(&noContainers, "no-containers", false, "don't start containerd; nodes then run only installed programs, not images")
 	f.BoolVar(&o.NoInit, "no-init", false, "start the agents, but don't create a cluster")
 	f.BoolVarP(&quiet, "quiet", "q", false, "suppress output")
 	_ = cmd.RegisterFlagCompletionFunc("ip", cobra.FixedCompletions([]string{lab.IPv4, lab.IPv6, lab.Dual}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("cards", cobra.FixedCompletions([]string{lab.CardsVeth, lab.CardsVirtio}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("data-path", cobra.FixedCompletions(agentcmd.DataPaths, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("log-level", cobra.FixedCompletions([]string{"debug", "info", "warn", "error"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
@@ -172,6 +176,22 @@ func labNode(c *cli.Env, name *string, use, short string) *cobra.Command {
 				return l.Kill(cmd.Context(), args[0])
 			}
 			return l.Start(cmd.Context(), args[0])
+		}}
+}
+
+func labPowerCut(name *string) *cobra.Command {
+	return &cobra.Command{Use: "power-cut [NODE...]", Short: "Cut the power of some nodes, or of all", Args: cobra.ArbitraryArgs,
+		ValidArgsFunction: labNodes(name),
+		Long: `Power-cut ends all processes of the nodes, and removes their namespaces, mounts and run
+directories. Only their data directories stay. Without a name, all nodes lose their power.
+'shoal lab start' boots a node again.`,
+		Example: "  shoal lab power-cut node3\n  shoal lab power-cut && shoal lab start node2",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			l, err := lab.Open(*name)
+			if err != nil {
+				return err
+			}
+			return l.PowerCut(cmd.Context(), args...)
 		}}
 }
 
