@@ -25,13 +25,17 @@ func meta(key expr.MetaKey, op expr.CmpOp, data ...byte) nft.Rule {
 	return nft.Of(&expr.Meta{Key: key, Register: 1}, compare(op, data...))
 }
 
+// etherType returns the EtherType of an IP version.
+func etherType(v6 bool) []byte {
+	if v6 {
+		return binary.BigEndian.AppendUint16(nil, unix.ETH_P_IPV6)
+	}
+	return binary.BigEndian.AppendUint16(nil, unix.ETH_P_IP)
+}
+
 // protocol compares a frame's EtherType with that of an IP version.
 func protocol(op expr.CmpOp, v6 bool) nft.Rule {
-	etherType := uint16(unix.ETH_P_IP)
-	if v6 {
-		etherType = unix.ETH_P_IPV6
-	}
-	return meta(expr.MetaKeyPROTOCOL, op, binary.BigEndian.AppendUint16(nil, etherType)...)
+	return meta(expr.MetaKeyPROTOCOL, op, etherType(v6)...)
 }
 
 // is matches the frames of an IP version.

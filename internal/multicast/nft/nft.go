@@ -6,7 +6,7 @@
 //	  chain from-shpTASK   { at the task's device: checks the source and the rate; ip daddr vmap @send }
 //	  chain from-vx        { at the VXLAN device: ip saddr 10.0.1.0/24 ip daddr vmap @take }
 //	  chain send-239.1.1.1 { for each node: ether daddr set NODE dup to vx; goto take-239.1.1.1 }
-//	  chain take-239.1.1.1 { ether daddr set GROUP; for each task: iif != shpTASK dup to shpTASK; drop }
+//	  chain take-239.1.1.1 { sets both MAC addresses; for each task: iif != shpTASK dup to shpTASK; drop }
 //	}
 //
 // A copy for a node has that node's own MAC address, so the VXLAN device sends and encrypts it like any packet.

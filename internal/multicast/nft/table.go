@@ -110,7 +110,7 @@ func (b *builder) at(device string, rules []nft.Rule) {
 // group adds the chains of a group.
 func (b *builder) group(g multicast.Group) {
 	v6, suffix := g.Addr.Is6(), "-"+strings.ReplaceAll(g.Addr.String(), ":", "_")
-	take := []nft.Rule{setMAC(etherDst, macOf(g.Addr))}
+	take := []nft.Rule{r(setMAC(etherDst, macOf(g.Addr)), setMAC(etherSrc, sourceFor(g.Addr)))}
 	for _, device := range g.Tasks {
 		switch index := b.devices[device]; {
 		case index == 0:
@@ -230,4 +230,19 @@ func macOf(group netip.Addr) net.HardwareAddr {
 	default:
 		return net.HardwareAddr{0x33, 0x33, a[12], a[13], a[14], a[15]}
 	}
+}
+
+// sourceFor returns the source MAC address of the copies that a group's members get. It makes the Internet checksum
+// of the Ethernet header zero.
+//
+// A packet from another node may carry the sum of its bytes (CHECKSUM_COMPLETE). The statement dup puts the header
+// back without adding it to that sum, and the task's veth then subtracts it. With any other header, the member's
+// kernel would take a long datagram for damaged.
+func sourceFor(group netip.Addr) net.HardwareAddr {
+	source := net.HardwareAddr{0x02, 0x53, 0x6d, 0}
+	var sum uint32
+	for word := range slices.Chunk(slices.Concat([]byte(macOf(group)), source, etherType(group.Is6())), 2) {
+		sum += uint32(binary.BigEndian.Uint16(word))
+	}
+	return binary.BigEndian.AppendUint16(source, uint16(0xffff-sum%0xffff)) //nolint:gosec // it is 1 to 0xffff
 }
