@@ -1,12 +1,20 @@
 package integration
 
 import (
+	"fmt"
+	"net"
+	"net/netip"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/testkit/packets"
 )
 
 // fromAfar checks that clients elsewhere reach every replica of a whoami service: a task on a node that the first
 // replica isn't on, and a client outside of the cluster at each of the published ports of that node.
+// The requests have all sizes, and the task sends them by TCP and by UDP.
 func (s site) fromAfar(service, network string, ports ...string) {
 	s.Helper()
 	replicas := s.running(service)
@@ -23,11 +31,18 @@ func (s site) fromAfar(service, network string, ports ...string) {
 			far = n.Name
 		}
 	}
-	out := s.ok("node1", "shoal run --rm --node %s --network %s -- %s/load -n %d -timeout %s http://%s/",
-		far, network, bin, 10*len(replicas), slow(5*time.Second), service)
-	s.fair(service+" from a task on "+far, s.parseLoad(out), len(replicas))
+	out := s.ok("node1", "shoal run --rm --node %s --network %s -- sh -ec '%[3]s http://%[4]s/; %[3]s udp://%[4]s:9000'",
+		far, network, fmt.Sprintf("%s/load -sizes -n %d -timeout %s", bin, 10*len(replicas), slow(5*time.Second)), service)
+	byTCP, byUDP, _ := strings.Cut(out, "\n")
+	s.fair(service+" from a task on "+far, s.parseLoad(byTCP), len(replicas))
+	s.fair(service+" by UDP from a task on "+far, s.parseLoad(byUDP), len(replicas))
 	for _, port := range ports {
 		l := s.outsideLoad("-n", "30", "http://"+s.addrOf(far)+":"+port+"/")
 		s.fair(service+" at port "+port+" of "+far, l, len(replicas))
 	}
+}
+
+// askByUDP sends a datagram of each size from a namespace to whoami. Each has so long for its answer.
+func (s site) askByUDP(netns string, to netip.AddrPort, wait time.Duration) error {
+	return packets.AskAll(func() (net.Conn, error) { return nl.Dial(s.Context(), netns, "udp", to) }, wait)
 }

@@ -108,6 +108,7 @@ func TestEncryptedTraffic(t *testing.T) {
 	plain, vxlan, wireguard := s.tap("Host: web", false)
 	for _, network := range []string{"app", "later"} {
 		s.fair("on network "+network, s.inTask("c1", "-n 10 -timeout %s http://web.%s/", slow(2*time.Second), network), 1)
+		s.fair("by UDP on network "+network, s.inTask("c1", "-n 3 -timeout %s udp://web.%s:9000", slow(2*time.Second), network), 1)
 	}
 	if p, v, w := plain.Load(), vxlan.Load(), wireguard.Load(); p+v > 0 || w == 0 {
 		t.Errorf("the underlay saw %d readable requests, %d packets of VXLAN and %d of WireGuard", p, v, w)

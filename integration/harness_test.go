@@ -132,6 +132,14 @@ type site struct {
 	*lab.Lab
 }
 
+// likeReal gives a lab cards like those of virtual machines, unless the test asks for lab.CardsVeth. A lab with the
+// mesh or a NAT gets public addresses.
+func likeReal(o lab.Options) lab.Options {
+	o.Cards = cmp.Or(o.Cards, lab.CardsVirtio)
+	o.Public = o.Public || o.Mesh || slices.ContainsFunc(o.Sites, func(s lab.Site) bool { return s.NAT != lab.NATOpen })
+	return o
+}
+
 // forGuest adapts a lab to the VM, if the tests run there. Everywhere, its agents collect garbage as those of users do.
 func forGuest(o lab.Options) lab.Options {
 	o.AgentEnv = append(o.AgentEnv, "GOGC=100")
@@ -149,7 +157,7 @@ func forGuest(o lab.Options) lab.Options {
 func up(t *testing.T, o lab.Options) site {
 	t.Helper()
 	o.Binary = cmp.Or(o.Binary, filepath.Join(bin, "shoal"))
-	o = forGuest(o)
+	o = forGuest(likeReal(o))
 	ctx, cancel := context.WithTimeout(context.Background(), slow(time.Minute))
 	defer cancel()
 	l, err := lab.Up(ctx, o)
@@ -361,10 +369,10 @@ func (s site) parseLoad(text string) load {
 	return l
 }
 
-// inTask asks from inside a task.
+// inTask asks from inside a task, with requests of all sizes.
 func (s site) inTask(task, args string, a ...any) load {
 	s.Helper()
-	return s.parseLoad(s.ok("node1", "shoal exec %s %s/load %s", task, bin, fmt.Sprintf(args, a...)))
+	return s.parseLoad(s.ok("node1", "shoal exec %s %s/load -sizes %s", task, bin, fmt.Sprintf(args, a...)))
 }
 
 // fair wants no failure, and each of n servers to have had its share: max/min at

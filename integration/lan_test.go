@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os/exec"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/shoalnet/shoal/integration/internal/differential"
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/testkit/packets"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -50,7 +52,7 @@ func fetchFrom(netns, addr string, within time.Duration) (string, error) {
 	}
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(slow(2 * time.Second)))
-	fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: lan\r\n\r\n")
+	fmt.Fprintf(c, "GET / HTTP/1.1\r\nHost: lan\r\n%s: %s\r\n\r\n", packets.PadHeader, packets.Fragmented.Pad())
 	resp, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil {
 		return "", err
@@ -60,11 +62,13 @@ func fetchFrom(netns, addr string, within time.Duration) (string, error) {
 	return string(body), err
 }
 
-// answers waits until a task answers a client at some addresses.
+// answers waits until a task answers a client at some addresses. One without a port is the task's own, where
+// it must also answer datagrams of all sizes.
 func (s office) answers(t task, client string, within time.Duration, addrs ...string) {
 	s.Helper()
 	for _, addr := range addrs {
-		if _, _, err := net.SplitHostPort(addr); err != nil {
+		own, err := netip.ParseAddr(addr)
+		if err == nil {
 			addr = net.JoinHostPort(addr, "80")
 		}
 		s.eventually(slow(within), func() error {
@@ -73,6 +77,11 @@ func (s office) answers(t task, client string, within time.Duration, addrs ...st
 			}
 			return nil
 		})
+		if own.IsValid() {
+			s.eventually(slow(within), func() error {
+				return s.askByUDP(client, netip.AddrPortFrom(own, 9000), slow(time.Second))
+			})
+		}
 	}
 }
 

@@ -85,7 +85,7 @@ func (c asker) survives(what string, limit time.Duration, fault func() error, se
 	c.eventually(slow(20*time.Second), func() error {
 		var out string
 		err := nl.Do(c.netns, func() (err error) {
-			out, err = stdoutOf(filepath.Join(bin, "load"), "-n", "10", "-rate", "20", c.url)
+			out, err = stdoutOf(filepath.Join(bin, "load"), "-sizes", "-n", "10", "-rate", "20", c.url)
 			return err
 		})
 		if l := c.parseLoad(out); err != nil || l.Failed > 0 {
@@ -138,7 +138,7 @@ func TestMesh(t *testing.T) {
 		}
 		return nil
 	})
-	if l := s.outsideLoad("-n", "3", "http://"+s.addrOf("node1")+":8080/"); l.Failed > 0 || l.Clients[lab.Outside.String()] != 3 {
+	if l := s.outsideLoad("-n", "3", "http://"+s.addrOf("node1")+":8080/"); l.Failed > 0 || l.Clients[s.Gateway().String()] != 3 {
 		t.Errorf("the port at the server: %+v", l)
 	}
 	s.eventually(slow(20*time.Second), func() error { // the least that IPv6 needs, which is still too long for this line
@@ -234,7 +234,7 @@ func TestIntoTheMesh(t *testing.T) {
 
 	s.fails("node5", "leave out --listen-addr", "%s", join+"--data-path-addr eth0 "+s.addrOf("node4"))
 	s.ok("node5", "%s", join+s.addrOf("node4")) // a worker
-	s.fair("from behind the NAT", s.parseLoad(s.ok("node1", "shoal run --rm --node node5 --network safe -- %s/load -n 5 http://vault/", bin)), 1)
+	s.fair("from behind the NAT", s.parseLoad(s.ok("node1", "shoal run --rm --node node5 --network safe -- %s/load -sizes -n 5 http://vault/", bin)), 1)
 	s.ok("node1", "shoal net update --opt encrypted app")
 	open[0].echo(100)
 	s.fails("node1", "the mesh of node", "shoal svc update --publish-add 2377:9000/udp web")
@@ -247,7 +247,7 @@ func TestIntoTheMesh(t *testing.T) {
 // TestIntoTheMeshBehindNATs moves two managers that advertise the addresses of NATs, and a worker, under requests.
 func TestIntoTheMeshBehindNATs(t *testing.T) {
 	long(t)
-	s := own(t, "tomeshnat", lab.Options{Nodes: 3, NoInit: true})
+	s := own(t, "tomeshnat", lab.Options{Nodes: 3, NoInit: true, Public: true})
 	private := s.behindNAT("node1")
 	s.behindNAT("node3")
 	s.ok("node1", "shoal init --advertise-addr %s", s.addrOf("node1"))
@@ -384,13 +384,13 @@ func TestRelayMoves(t *testing.T) {
 	s.awaitWay("node1", "node3", "node2", "direct", "")
 	replica, line := s.running("web")[0], s.echoFrom("node1", "c", "web")
 	s.askerIn("node1", "c", "http://"+replica.Attachments[0].Addrs[0]).survives("the server moves", repairTime,
-		func() error { return s.Readdress("node1", netip.MustParseAddr("172.30.0.101")) }, func() { line.echo(100) })
+		func() error { return s.Readdress("node1", netip.MustParseAddr("203.0.113.101")) }, func() { line.echo(100) })
 	s.awaitWay("node1", "node3", "node1", "direct", "")
 	s.ok("node2", "shoal leave")
-	if err := s.Readdress("node1", netip.MustParseAddr("172.30.0.102")); err != nil {
+	if err := s.Readdress("node1", netip.MustParseAddr("203.0.113.102")); err != nil {
 		t.Fatal(err)
 	}
-	s.ok("node3", "shoal join --rejoin 172.30.0.102")
+	s.ok("node3", "shoal join --rejoin 203.0.113.102")
 	line.echo(100)
 	s.awaitHealthyOn("node1", "node3")
 }
@@ -413,7 +413,7 @@ exec unshare -m --propagation slave sh -c 'mount --bind %s /etc/hosts && exec "$
 	s.ok("node2", "shoal join --token %s server.example.com", s.ok("node1", "shoal token show -q worker"))
 	s.awaitWay("node1", "node2", "node1", "direct", "")
 
-	const moved = "172.30.0.101"
+	const moved = "203.0.113.101"
 	if err := errors.Join(s.Readdress("node1", netip.MustParseAddr(moved)), name(moved)); err != nil {
 		t.Fatal(err)
 	}
@@ -428,12 +428,12 @@ exec unshare -m --propagation slave sh -c 'mount --bind %s /etc/hosts && exec "$
 func TestMeshAtSecondAddress(t *testing.T) {
 	long(t)
 	s := own(t, "meshtwo", lab.Options{Nodes: 2, NoInit: true, Sites: []lab.Site{{Name: "home", Nodes: []string{"node2"}}}})
-	s.ok("node1", "ip addr add 172.30.0.77/24 dev eth0")
+	s.ok("node1", "ip addr add 203.0.113.77/24 dev eth0")
 	s.ok("node1", "docker -H unix://%s/run/docker.sock network create own", s.NodeList[0].Dir)
-	if out := s.ok("node1", "shoal init --mesh --advertise-addr 172.30.0.77"); !strings.Contains(out, " 172.30.0.77\n") {
+	if out := s.ok("node1", "shoal init --mesh --advertise-addr 203.0.113.77"); !strings.Contains(out, " 203.0.113.77\n") {
 		t.Errorf("init names another address:\n%s", out)
 	}
-	s.ok("node2", "shoal join --token %s 172.30.0.77", s.ok("node1", "shoal token show -q manager"))
+	s.ok("node2", "shoal join --token %s 203.0.113.77", s.ok("node1", "shoal token show -q manager"))
 	s.awaitWay("node1", "node2", "node1", "direct", "")
 	s.ok("node2", "shoal net inspect own")
 	s.awaitHealthy()
@@ -451,7 +451,7 @@ func TestLargeMesh(t *testing.T) {
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 2, "--network app --constraint node.labels.web==yes --replicas-max-per-node 1")
 	s.ok("node1", "shoal run -d --name c --node node4 --network app -- sleep 1d")
-	s.fair("from the office", s.parseLoad(s.ok("node1", "shoal run --rm --node node5 --network app -- %s/load -n 10 http://web/", bin)), 2)
+	s.fair("from the office", s.parseLoad(s.ok("node1", "shoal run --rm --node node5 --network app -- %s/load -sizes -n 10 http://web/", bin)), 2)
 	s.eventually(slow(40*time.Second), func() error {
 		if n := s.meshNodes("node1")[5]; len(n.Ways) != 1 {
 			return fmt.Errorf("a node without tasks has the ways %+v", n.Ways)
@@ -481,7 +481,7 @@ func TestMeshOverIPv6(t *testing.T) {
 	s := own(t, "mesh6", lab.Options{Nodes: 2, Mesh: true, IP: lab.IPv6})
 	s.ok("node1", "shoal net create --subnet fd00:1::/64 app")
 	s.whoami("web", 1, "--network app --constraint node.name==node2")
-	s.fair("over IPv6", s.parseLoad(s.ok("node1", "shoal run --rm --node node1 --network app -- %s/load -n 5 http://web/", bin)), 1)
+	s.fair("over IPv6", s.parseLoad(s.ok("node1", "shoal run --rm --node node1 --network app -- %s/load -sizes -n 5 http://web/", bin)), 1)
 	s.awaitWay("node1", "node1", "node2", "lan", "")
 	s.awaitHealthy()
 }

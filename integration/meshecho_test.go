@@ -14,8 +14,10 @@ import (
 // echoConn is a connection from a task's namespace to the echo port of a service. It needs no agent.
 type echoConn struct {
 	site
-	conn net.Conn
-	in   *bufio.Reader
+	conn  net.Conn
+	in    *bufio.Reader
+	netns string
+	to    netip.AddrPort
 }
 
 func (s site) echoFrom(node, task, service string) *echoConn {
@@ -24,17 +26,18 @@ func (s site) echoFrom(node, task, service string) *echoConn {
 	if err != nil {
 		s.Fatal(err)
 	}
-	conn, err := nl.Dial(s.Context(), s.askerIn(node, task, "").netns, "tcp", netip.AddrPortFrom(vip, 9000))
+	netns, to := s.askerIn(node, task, "").netns, netip.AddrPortFrom(vip, 9000)
+	conn, err := nl.Dial(s.Context(), netns, "tcp", to)
 	if err != nil {
 		s.Fatal(err)
 	}
 	s.Cleanup(func() { _ = conn.Close() })
-	c := &echoConn{s, conn, bufio.NewReader(conn)}
+	c := &echoConn{s, conn, bufio.NewReader(conn), netns, to}
 	c.echo(1)
 	return c
 }
 
-// echo sends about so many bytes, and waits for them.
+// echo sends about so many bytes, and waits for them. Datagrams of all sizes must then take the same path.
 func (c *echoConn) echo(size int) {
 	c.Helper()
 	const perLine = 4000
@@ -49,6 +52,9 @@ func (c *echoConn) echo(size int) {
 		if line, err := c.in.ReadString('\n'); err != nil || !strings.Contains(line, text) {
 			c.Fatalf("the connection to %s answers with %d bytes: %v", c.conn.RemoteAddr(), len(line), err)
 		}
+	}
+	if err := c.askByUDP(c.netns, c.to, slow(20*time.Second)); err != nil {
+		c.Fatalf("UDP to %s: %v", c.to, err)
 	}
 }
 

@@ -39,14 +39,14 @@ func TestMeshInKernel(t *testing.T) {
 	s.awaitWay("node1", "node3", "node2", "relay", "changes ports")
 	line := s.echoFrom("node3", "c", "web")
 	line.echo(64 << 10)
-	if l := s.outsideLoad("-n", "3", "http://"+s.addrOf("node1")+":8080/"); l.Failed > 0 || l.Clients[lab.Outside.String()] != 3 {
+	if l := s.outsideLoad("-n", "3", "http://"+s.addrOf("node1")+":8080/"); l.Failed > 0 || l.Clients[s.Gateway().String()] != 3 {
 		t.Errorf("the port at the server: %+v", l)
 	}
 
 	// A direct way passes no process, so it works while both stand still.
 	shortcut := func() {
 		s.eventually(slow(20*time.Second), func() error {
-			for node, other := range map[string]string{"node1": "172.30.0.25", "node2": s.addrOf("node1")} {
+			for node, other := range map[string]string{"node1": "203.0.113.25", "node2": s.addrOf("node1")} {
 				if out := s.ok(node, "wg show shmesh endpoints"); !strings.Contains(out, other) {
 					return fmt.Errorf("%s sends to %s", node, out)
 				}

@@ -41,11 +41,12 @@ func (s casting) open(task, device, to string, listens bool) *mcast.Socket {
 	return c
 }
 
-// delivers waits until a sender reaches some members. Each must then get a text once. It returns these copies.
+// delivers waits until a sender reaches some members with datagrams of all sizes. Each must then get a text once.
+// It returns these copies.
 func (s casting) delivers(from *mcast.Socket, text string, members ...*mcast.Socket) (copies []mcast.Datagram) {
 	s.Helper()
 	for _, m := range members {
-		s.must(from.Reaches(m, "hello", slow(10*time.Second)))
+		s.must(from.Carries(m, "hello", slow(10*time.Second)))
 	}
 	s.must(from.Send(text))
 	for i, m := range members {
@@ -115,7 +116,7 @@ func TestMulticast(t *testing.T) {
 	s := casting{own(t, "mcast", lab.Options{Nodes: 3, Managers: 1})}
 	s.ok("node1", "shoal net create --opt multicast --opt multicast-rate=500 --opt encrypted=%t "+
 		"--subnet 10.9.0.0/24 --subnet fd00:9::/64 app", inVM)
-	s.ok("node1", "shoal net create --opt multicast other")
+	s.ok("node1", "shoal net create --opt multicast --subnet 10.8.0.0/24 --subnet fd00:8::/64 other")
 	// The sender's default route leads to another network.
 	s.ok("node1", "shoal run -d --name sender --node node1 --network default --network name=app,ip=10.9.0.50 -- sleep 1d")
 	for _, task := range []string{"near node1 app", "deaf node3 app", "stranger node2 other"} {
@@ -127,6 +128,7 @@ func TestMulticast(t *testing.T) {
 		t.Run(name, func(t *testing.T) { part(casting{site{t, s.Lab}}) })
 	}
 	run("groups", casting.groups)
+	run("encrypted", casting.encrypted)
 	run("broadcast", casting.broadcast)
 	run("repairs", casting.repairs)
 	run("rules", casting.rules)
@@ -174,6 +176,15 @@ func (s casting) groups() {
 		}
 		return nil
 	})
+}
+
+// encrypted turns encryption on for a network that carries multicast. In a guest, that is the kernel's WireGuard.
+func (s casting) encrypted() {
+	s.ok("node1", "shoal run -d --name speaker --node node1 --network other -- sleep 1d")
+	s.ok("node1", "shoal net update --opt encrypted --timeout %s other", slow(time.Minute))
+	for _, to := range []string{"239.1.1.7:5005", "[ff05::7]:5005", "255.255.255.255:5006"} {
+		s.delivers(s.open("speaker", "eth0", to, false), "in private", s.open("stranger", "eth0", to, true))
+	}
 }
 
 func (s casting) broadcast() {

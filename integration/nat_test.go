@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/nl/nltest"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -46,7 +47,7 @@ func (s site) behindNAT(node string) (private string) {
 		"ip -n " + router + " addr add " + n.Addr.String() + "/24 dev out0",
 		"ip -n " + router + " link set out0 up",
 		"ip -n " + underlay + " link set " + port + " master br0 up",
-		"ip -n " + router + " route add default via " + outsideAddr,
+		"ip -n " + router + " route add default via " + s.Gateway().String(),
 		"ip netns exec " + router + " sysctl -qw net.ipv4.ip_forward=1",
 		"ip netns exec " + router + " nft add table ip nat",
 		"ip netns exec " + router + " nft add chain ip nat in { type nat hook prerouting priority dstnat ; }",
@@ -59,6 +60,7 @@ func (s site) behindNAT(node string) (private string) {
 			s.Fatalf("%s: %v: %s", line, err, out)
 		}
 	}
+	s.must(nltest.RealChecksums(router))
 	return private
 }
 

@@ -29,10 +29,10 @@ func (s site) client(args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-// outsideLoad asks from outside.
+// outsideLoad asks from outside, with requests of all sizes.
 func (s site) outsideLoad(args ...string) load {
 	s.Helper()
-	out, err := s.client(append([]string{filepath.Join(bin, "load"), "-timeout", slow(2 * time.Second).String()}, args...)...)
+	out, err := s.client(append([]string{filepath.Join(bin, "load"), "-sizes", "-timeout", slow(2 * time.Second).String()}, args...)...)
 	if err != nil {
 		s.Fatalf("load %v: %v", args, err)
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/nl/nltest"
+	"github.com/shoalnet/shoal/internal/testkit/packets"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -29,28 +30,28 @@ type sceneSights map[string]string
 func TestScenes(t *testing.T) {
 	t.Parallel()
 	st := newStage(own(t, "scenes", lab.Options{Nodes: 2, Managers: 1, IP: lab.Dual}), "")
-	st.compare([]int{2000, 40000}, []int{64, 4000})
+	st.compare([]int{2000, 40000})
 }
 
-// TestAllScenes has more ports and sizes, and a service whose connections IPVS counts.
+// TestAllScenes has more ports, and a service whose connections IPVS counts.
 func TestAllScenes(t *testing.T) {
 	long(t)
 	st := newStage(own(t, "scenes", lab.Options{Nodes: 2, Managers: 1, IP: lab.Dual}), "")
-	ports, sizes := []int{300, 2000, 20000, 40000, 62000}, []int{64, 1400, 4000}
+	ports := []int{300, 2000, 20000, 40000, 62000}
 	if inVM {
 		st.ok("node1", "shoal svc update --lb least-conn one")
-		st.play(ports, sizes)
+		st.play(ports)
 		st.ok("node1", "shoal svc update --lb rr one")
 	}
 	late := st.halfClose()
 	st.manyPorts()
 	late()
-	st.compare(ports, sizes)
+	st.compare(ports)
 }
 
 // compare plays the scenes. In the guest it does so again with a mixed cluster, and with nftables alone.
-func (st *stage) compare(ports, sizes []int) {
-	first := st.play(ports, sizes)
+func (st *stage) compare(ports []int) {
+	first := st.play(ports)
 	if !inVM {
 		return
 	}
@@ -60,7 +61,7 @@ func (st *stage) compare(ports, sizes []int) {
 	for _, node := range []string{"node1", "node2"} {
 		st.restart(node)
 		st.awaitWays()
-		now := st.play(ports, sizes)
+		now := st.play(ports)
 		for _, scene := range slices.Sorted(maps.Keys(first)) {
 			if differs := first[scene] != now[scene]; differs && forced[scene] == "" {
 				st.Errorf("%s: with IPVS %s; with nftables up to %s %s", scene, first[scene], node, now[scene])
@@ -71,7 +72,7 @@ func (st *stage) compare(ports, sizes []int) {
 }
 
 // play plays all scenes once, and fails those that don't end as the manual says.
-func (st *stage) play(ports, sizes []int) sceneSights {
+func (st *stage) play(ports []int) sceneSights {
 	for _, netns := range st.senders {
 		st.must(nltest.RealChecksums(netns))
 	}
@@ -84,8 +85,8 @@ func (st *stage) play(ports, sizes []int) sceneSights {
 	for _, w := range st.ways {
 		for _, protocol := range []string{"tcp", "udp"} {
 			for _, port := range ports {
-				for _, size := range sizes {
-					note(fmt.Sprintf("%s, %s, from a port above %d, %d bytes", w.name, protocol, port, size),
+				for _, size := range packets.Sizes {
+					note(fmt.Sprintf("%s, %s, from a port above %d, %s packets", w.name, protocol, port, size),
 						w.unchanged(), st.callOnce(w, protocol, st.portAbove(port), size))
 				}
 				if w.twin.IsValid() && port > 1024 { // the kernel has few ports to move a privileged one to
@@ -104,7 +105,7 @@ func (st *stage) play(ports, sizes []int) sceneSights {
 	return seen
 }
 
-func (st *stage) callOnce(w sceneWay, protocol string, port, size int) string {
+func (st *stage) callOnce(w sceneWay, protocol string, port int, size packets.Size) string {
 	c, err := w.dial(protocol, port, w.to)
 	if err != nil {
 		return err.Error()
@@ -112,7 +113,11 @@ func (st *stage) callOnce(w sceneWay, protocol string, port, size int) string {
 	defer func() { _ = c.Close() }()
 	var saw string
 	for range 3 { // the first packet, the next one, and one on the fast path
-		now := w.sight(c, size)
+		n, err := size.On(c) // the path's MTU may shrink with the first
+		if err != nil {
+			return err.Error()
+		}
+		now := w.sight(c, n)
 		if saw != "" && now != saw {
 			return saw + ", and then " + now
 		}

@@ -57,7 +57,7 @@ func upgradeUnderTraffic(t *testing.T, flags string) {
 	}
 	stop()
 	wg.Wait()
-	st.play([]int{10000}, []int{64})
+	st.play([]int{10000})
 }
 
 // keep opens a connection. The result reports whether it still works as it did, and fails the test if not.

@@ -49,7 +49,7 @@ func (l *sharedLab) take(t *testing.T) site {
 	if l.lab != nil {
 		return site{t, l.lab}
 	}
-	o := forGuest(l.options)
+	o := forGuest(likeReal(l.options))
 	o.Name, o.Binary = labName(o.Name), filepath.Join(bin, "shoal")
 	if inVM && !nltest.HasCards() && o.AgentArgs == nil {
 		o.AgentArgs = []string{"--fast-path=network"} // else sockets would balance, not IPVS

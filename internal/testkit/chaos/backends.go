@@ -1,26 +1,30 @@
 package chaos
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/testkit/packets"
 )
 
 // This file keeps a service whose backends are outside of the cluster through all faults, and checks it.
 
 const outsideService = "outside"
 
-var outsideServers = []netip.AddrPort{netip.AddrPortFrom(lab.Outside, 5432), netip.AddrPortFrom(lab.Outside, 5433)}
+func (w *world) outsideServers() []netip.AddrPort {
+	return []netip.AddrPort{netip.AddrPortFrom(w.lab.Gateway(), 5432), netip.AddrPortFrom(w.lab.Gateway(), 5433)}
+}
 
-// serveOutside starts the servers. Each writes its address, and closes the connection.
+// serveOutside starts the servers. Each answers a line with its address and that line, and closes the connection.
 func (w *world) serveOutside(ctx context.Context) (stop func(), err error) {
 	var wg sync.WaitGroup
 	var listeners []net.Listener
@@ -30,7 +34,7 @@ func (w *world) serveOutside(ctx context.Context) (stop func(), err error) {
 		}
 		wg.Wait()
 	}
-	for _, at := range outsideServers {
+	for _, at := range w.outsideServers() {
 		var ln net.Listener
 		if err := nl.Do(w.underlay(), func() (err error) {
 			ln, err = (&net.ListenConfig{}).Listen(ctx, "tcp", at.String())
@@ -42,8 +46,13 @@ func (w *world) serveOutside(ctx context.Context) (stop func(), err error) {
 		listeners = append(listeners, ln)
 		wg.Go(func() {
 			for c, err := ln.Accept(); err == nil; c, err = ln.Accept() {
-				fmt.Fprint(c, at)
-				c.Close()
+				wg.Go(func() {
+					defer c.Close()
+					_ = c.SetDeadline(time.Now().Add(scaled(requestTime)))
+					if line, err := bufio.NewReader(c).ReadString('\n'); err == nil { // the agents' checks send none
+						fmt.Fprint(c, at, " ", line)
+					}
+				})
 			}
 		})
 	}
@@ -52,6 +61,7 @@ func (w *world) serveOutside(ctx context.Context) (stop func(), err error) {
 
 // probeBackends creates the service if the cluster lacks it. The client of each node must reach all of its servers.
 func (w *world) probeBackends(ctx context.Context, l lists) error {
+	outsideServers := w.outsideServers()
 	if l.outside == nil {
 		args := []string{"svc", "create", "-d", "--name", outsideService}
 		for _, at := range outsideServers {
@@ -85,7 +95,7 @@ func (w *world) probeBackends(ctx context.Context, l lists) error {
 	return nil
 }
 
-// greeting returns what a server writes to a new connection from a namespace.
+// greeting sends a long line from a namespace, and returns the address of the server that repeats it.
 func greeting(ctx context.Context, netns string, to netip.AddrPort) (string, error) {
 	deadline := time.Now().Add(scaled(requestTime))
 	ctx, cancel := context.WithDeadline(ctx, deadline)
@@ -96,6 +106,14 @@ func greeting(ctx context.Context, netns string, to netip.AddrPort) (string, err
 	}
 	defer c.Close()
 	_ = c.SetDeadline(deadline)
+	line := packets.Fragmented.Pad() + "\n"
+	if _, err := io.WriteString(c, line); err != nil {
+		return "", err
+	}
 	text, err := io.ReadAll(c)
-	return string(text), err
+	server, whole := strings.CutSuffix(string(text), " "+line)
+	if err == nil && !whole {
+		err = fmt.Errorf("%d bytes came back for a line of %d", len(text), len(line))
+	}
+	return server, err
 }

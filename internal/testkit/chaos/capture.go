@@ -60,7 +60,7 @@ func (w *world) startCaptures(ctx context.Context) (stop func(), err error) {
 			w.captures[ns] = c
 			wg.Go(c.run)
 		}
-		if err = c.findDecoy(ctx, n); err != nil {
+		if err = c.findDecoy(ctx, n, w.lab.Gateway()); err != nil {
 			break
 		}
 	}
@@ -107,13 +107,13 @@ func (c *capture) run() {
 }
 
 // findDecoy sends the decoy from a node to the outside, until the capture has it.
-func (c *capture) findDecoy(ctx context.Context, from lab.Node) error {
+func (c *capture) findDecoy(ctx context.Context, from lab.Node, outside netip.Addr) error {
 	had := c.decoys.Load()
 	return until(ctx, scaled(askTime), func() error {
 		if c.decoys.Load() > had {
 			return nil
 		}
-		conn, err := nl.Dial(ctx, from.Netns, "udp", netip.AddrPortFrom(lab.Outside, flowPort))
+		conn, err := nl.Dial(ctx, from.Netns, "udp", netip.AddrPortFrom(outside, flowPort))
 		if err != nil {
 			return err
 		}

@@ -14,6 +14,8 @@
 // obstacle in place (obstacle.go). No agent may spin while faults last (calm.go). At the
 // end everything is removed, and nothing may be left (left.go).
 //
+// Once in a run, all nodes lose their power. Those that boot first must serve without a leader (power.go).
+//
 // During each round, clients at all nodes give concurrent commands, whose history must be
 // linearizable (shared.go).
 //
@@ -217,7 +219,7 @@ func (w *world) up(ctx context.Context) error {
 	uctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	l, err := lab.Up(uctx, lab.Options{Name: w.o.Name, Dir: dir, Nodes: w.o.Nodes, Managers: 3, Binary: filepath.Join(w.o.Bin, "shoal"), DataPath: w.o.DataPath,
-		Containers: len(w.o.LeaderFaults) == 0, Mesh: w.o.Mesh, Sites: w.o.sites()})
+		Containers: len(w.o.LeaderFaults) == 0, Mesh: w.o.Mesh, Sites: w.o.sites(), Cards: lab.CardsVirtio, Public: w.o.Mesh})
 	if err != nil {
 		w.unmount()
 		_ = os.RemoveAll(dir)

@@ -18,11 +18,15 @@ import (
 
 // This file has the front door: a floating address that lasts for the whole run, routes, and canaries.
 
-// front is the floating address. It is far from the nodes, and from the routers, which count down from the outside.
-var front = netip.MustParseAddr("172.30.0.64")
+// front returns the floating address. It is far from the nodes, and from the routers, which count down from the outside.
+func (w *world) front() netip.Addr {
+	a := w.lab.Subnet().Addr().As4()
+	a[3] = 64
+	return netip.AddrFrom4(a)
+}
 
 func (w *world) openDoor(ctx context.Context) error {
-	args := []string{w.lab.Binary, "address", "create", "front", front.String()}
+	args := []string{w.lab.Binary, "address", "create", "front", w.front().String()}
 	for _, n := range w.lab.NodeList {
 		if n.Site != "" {
 			args = append(args, "--constraint", "node.name!="+n.Name)
@@ -69,7 +73,7 @@ func (w *world) mayHold(nodes []string) bool {
 func (w *world) checkHolder(ctx context.Context) error {
 	var have []string
 	for _, n := range w.lab.NodeList {
-		out, err := w.lab.Run(ctx, n.Name, "ip", "-o", "address", "show", "to", front.String())
+		out, err := w.lab.Run(ctx, n.Name, "ip", "-o", "address", "show", "to", w.front().String())
 		if err != nil {
 			return err
 		}
@@ -93,7 +97,7 @@ func (w *world) checkHolder(ctx context.Context) error {
 func (w *world) probeDoor(ctx context.Context, f *findings, s svcInfo, hosts []string) {
 	for _, p := range s.Ports {
 		what := fmt.Sprintf("port %d of %s at the floating address", p.Published, s.Spec.Name)
-		f.balanced(ctx, what, w.underlay(), netip.AddrPortFrom(front, uint16(p.Published)), hosts, !s.hasCanary())
+		f.balanced(ctx, what, w.underlay(), netip.AddrPortFrom(w.front(), uint16(p.Published)), hosts, !s.hasCanary())
 	}
 	for _, r := range s.Spec.Routes {
 		if len(hosts) > 0 && !f.enough() {
@@ -117,7 +121,7 @@ func (w *world) probeRoute(ctx context.Context, f *findings, host string, hosts 
 	client := http.Client{Timeout: scaled(requestTime), Transport: &http.Transport{
 		TLSClientConfig: &tls.Config{RootCAs: w.routeCA},
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return nl.Dial(ctx, w.underlay(), "tcp", netip.AddrPortFrom(front, 443))
+			return nl.Dial(ctx, w.underlay(), "tcp", netip.AddrPortFrom(w.front(), 443))
 		},
 	}}
 	defer client.CloseIdleConnections()

@@ -80,6 +80,7 @@ var kinds = []kind{
 	{name: "lost-store", do: (*world).lostStore},
 	{name: "torn-file", do: (*world).tornFile},
 	{name: "lost-disk", do: (*world).lostDisk},
+	{name: powerCut, do: (*world).cutAllPower, quiet: true},
 	{name: "lost-majority", do: (*world).lostMajority, quiet: true, labs: noMesh},
 	{name: "lost-managers", do: (*world).lostManagers, quiet: true, labs: noMesh},
 	{name: "public-address", do: (*world).newPublicAddress, labs: onlyMesh},
@@ -130,11 +131,13 @@ func (w *world) inject(ctx context.Context, k kind) (*fault, error) {
 const disasterAfter = 4 * time.Minute
 
 // disaster does at a quiet point what can be done only there, at times, and each but
-// once where nobody asked for it.
+// once where nobody asked for it. The power cut is then the first, also in a short run.
 func (w *world) disaster(ctx context.Context) {
 	ks := w.enabled(true)
 	often := 2
-	if len(w.o.Faults) == 0 {
+	if len(w.o.Faults) == 0 && !w.disasters[powerCut] {
+		ks, often = slices.DeleteFunc(ks, func(k kind) bool { return k.name != powerCut }), 1
+	} else if len(w.o.Faults) == 0 {
 		ks = slices.DeleteFunc(ks, func(k kind) bool { return w.o.Duration < disasterAfter || w.disasters[k.name] })
 		often = 4
 	}
@@ -248,7 +251,7 @@ func (w *world) fell(ctx context.Context, n string, whole bool) (*fault, error) 
 	}
 	kctx, cancel := context.WithTimeout(ctx, scaled(30*time.Second))
 	defer cancel()
-	return f, w.lab.Kill(kctx, n)
+	return f, w.lab.PowerCut(kctx, n)
 }
 
 func (w *world) stopAgent(context.Context) (*fault, error) {

@@ -47,6 +47,8 @@ func (w *world) probeLAN(ctx context.Context, l lists) (err error) {
 			w.Requests++
 			if host, wrong := get(ctx, ns, netip.AddrPortFrom(netip.MustParseAddr(addr), 80)); host != t.host() {
 				err = errors.Join(err, fmt.Errorf("%s gets %q from %s on the LAN (%w), want %s", ns, host, addr, wrong, t.Name))
+			} else if wrong := askByUDP(ctx, ns, addr); wrong != nil {
+				err = errors.Join(err, fmt.Errorf("%s asks %s on the LAN by UDP: %w", ns, addr, wrong))
 			}
 		}
 	}

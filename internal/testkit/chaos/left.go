@@ -76,7 +76,7 @@ func (w *world) removeAll(ctx context.Context) error {
 	w.shoalOn(ctx, node, "address", "rm", "front") // refused after the first time
 	var errs []error
 	for _, n := range w.lab.NodeList {
-		if out, err := w.lab.Run(ctx, n.Name, "ip", "-o", "address", "show", "to", front.String()); out != "" {
+		if out, err := w.lab.Run(ctx, n.Name, "ip", "-o", "address", "show", "to", w.front().String()); out != "" {
 			errs = append(errs, fmt.Errorf("%s has the floating address: %s %v", n.Name, out, orNothing(err)))
 		}
 		for _, kind := range []string{"-task-", "-net-"} {

@@ -22,7 +22,8 @@ func (w *world) multicast() []string {
 	return nil
 }
 
-// probeGroups has the clients join a group on each network with multicast. Each must reach all others.
+// probeGroups has the clients join a group on each network with multicast. Each must reach all others,
+// with datagrams of all sizes.
 func (w *world) probeGroups(l lists) (err error) {
 	for _, n := range l.nets {
 		if _, carries := n.Options["multicast"]; carries {
@@ -58,7 +59,7 @@ func (w *world) probeGroup(l lists, network string) error {
 	for from, sender := range members {
 		for to, member := range members {
 			w.Requests++
-			if err := sender.Reaches(member, from+" to "+to, scaled(requestTime)); err != nil {
+			if err := sender.Carries(member, from+" to "+to, scaled(requestTime)); err != nil {
 				return fmt.Errorf("multicast on %s from %s to %s: %w", network, from, to, err)
 			}
 		}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/sleep"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // An obstacle is a mistake that Shoal can't repair. It is put into a quiet cluster, where
@@ -34,10 +33,13 @@ const (
 	obstaclePort     = 7999
 )
 
+// theOutside stands for the address of the client outside, in an obstacle's flags.
+const theOutside = "OUTSIDE"
+
 var obstacles = []obstacle{
 	{name: "VXLAN is blocked one way", listens: ":80", block: (*world).blockVXLAN, labs: noMesh},
 	{name: "a program listens on loopback", listens: "127.0.0.1:80", inside: fails, outside: fails},
-	{name: "a rule refuses tasks", flags: []string{"--allow-from", lab.Outside.String()}, listens: ":80", inside: fails, outside: works},
+	{name: "a rule refuses tasks", flags: []string{"--allow-from", theOutside}, listens: ":80", inside: fails, outside: works},
 	{name: "a program listens on another port", listens: ":" + strconv.Itoa(closedPort), inside: fails, outside: fails},
 	{name: "a host's firewall drops a published port", listens: ":80", inside: works, block: (*world).blockPort},
 	{name: "a rule refuses the outside", flags: []string{"--allow-from", "network=default"}, listens: ":80", inside: works, outside: fails},
@@ -73,6 +75,9 @@ func (w *world) checkObstacle(ctx context.Context) error {
 	name := w.model.name("svc")
 	create := slices.Concat([]string{"svc", "create", "-d", "--name", name, "--replicas", strconv.Itoa(obstacleReplicas), "--network", "default",
 		"--publish", fmt.Sprintf("%d:80", obstaclePort)}, o.flags, []string{"--", w.whoami(), "-http", o.listens, "-tcp", "", "-udp", ""})
+	if i := slices.Index(create, theOutside); i >= 0 {
+		create[i] = w.lab.Gateway().String()
+	}
 	if v, f := w.shoalOn(ctx, w.caughtUp, create...); v != done {
 		return errors.New(f.Error)
 	}

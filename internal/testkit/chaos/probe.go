@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -19,7 +20,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/testkit/packets"
 )
 
 // Requests and questions are made by this process, from sockets in tasks'
@@ -30,7 +31,7 @@ const requestTime = 2 * time.Second
 
 var nameServer = netip.MustParseAddrPort("127.0.0.11:53")
 
-// get asks a whoami server who it is.
+// get asks a whoami server who it is. The request and its answer have full segments and a short one.
 func get(ctx context.Context, ns string, to netip.AddrPort) (host string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, scaled(requestTime))
 	defer cancel()
@@ -41,9 +42,9 @@ func get(ctx context.Context, ns string, to netip.AddrPort) (host string, err er
 	defer c.Close()
 	dl, _ := ctx.Deadline()
 	_ = c.SetDeadline(dl)
-	header := ""
-	if strings.Contains(ns, "-task-") && !lab.Underlay.Contains(to.Addr()) {
-		header = "X-Secret: " + secret + "\r\n"
+	header := packets.PadHeader + ": " + packets.Fragmented.Pad() + "\r\n"
+	if strings.Contains(ns, "-task-") && to.Addr().IsPrivate() { // a mesh's nodes outside of the sites are public
+		header += "X-Secret: " + secret + "\r\n"
 	}
 	if _, err := io.WriteString(c, "GET / HTTP/1.0\r\n"+header+"\r\n"); err != nil {
 		return "", err
@@ -56,6 +57,12 @@ func get(ctx context.Context, ns string, to netip.AddrPort) (host string, err er
 	var a struct{ Host string }
 	err = json.NewDecoder(r.Body).Decode(&a)
 	return a.Host, err
+}
+
+// askByUDP sends a datagram of each size to a whoami server.
+func askByUDP(ctx context.Context, ns, addr string) error {
+	to := netip.AddrPortFrom(netip.MustParseAddr(addr), linePort)
+	return packets.AskAll(func() (net.Conn, error) { return nl.Dial(ctx, ns, "udp", to) }, scaled(requestTime))
 }
 
 // ask asks the name server of a task for the addresses of a name. A name that is
@@ -258,6 +265,8 @@ func (w *world) probeFrom(ctx context.Context, f *findings, n, ns string, c task
 					addrs = append(addrs, a)
 					if w.direct(ctx, f, n, ns, t.Name, a); len(s.Spec.AllowFrom) > 0 {
 						f.closed(ctx, n, ns, t.Name, a)
+					} else {
+						f.datagrams(ctx, n, ns, t.Name, a)
 					}
 				}
 			}
@@ -274,6 +283,9 @@ func (w *world) probeFrom(ctx context.Context, f *findings, n, ns string, c task
 			}
 			what := fmt.Sprintf("%s: VIP %s of %s on %s", n, vip, s.Spec.Name, net)
 			f.balanced(ctx, what, ns, netip.AddrPortFrom(netip.MustParseAddr(vip), 80), hosts, !s.hasCanary())
+			if len(hosts) > 0 && len(s.Spec.AllowFrom) == 0 {
+				f.datagrams(ctx, n, ns, s.Spec.Name, vip)
+			}
 		}
 	}
 	for _, t := range running[""] {
@@ -283,6 +295,9 @@ func (w *world) probeFrom(ctx context.Context, f *findings, n, ns string, c task
 			}
 			f.named(ctx, n, ns, t.Name+"."+a.NetworkName, only4(a.Addrs))
 			w.direct(ctx, f, n, ns, t.Name, a.Addrs[0])
+			for _, addr := range a.Addrs {
+				f.datagrams(ctx, n, ns, t.Name, addr)
+			}
 		}
 	}
 	for _, name := range w.model.removed {
@@ -306,6 +321,17 @@ func (w *world) direct(ctx context.Context, f *findings, n, ns, task, addr strin
 		f.add(what, "%v", err)
 	} else if h != (taskInfo{Name: task}).host() {
 		f.add(what, "%s answers", h)
+	}
+}
+
+// datagrams wants a task or a service to answer datagrams of all sizes at an address.
+func (f *findings) datagrams(ctx context.Context, node, ns, name, addr string) {
+	if f.enough() {
+		return
+	}
+	f.asked(len(packets.Sizes))
+	if err := askByUDP(ctx, ns, addr); err != nil {
+		f.add(fmt.Sprintf("%s: %s at %s by UDP", node, name, addr), "%v", err)
 	}
 }
 

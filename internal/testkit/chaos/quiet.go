@@ -16,7 +16,6 @@ import (
 
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/sleep"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // checkQuiet makes the checks of a quiet point.
@@ -353,7 +352,8 @@ func (w *world) keepClients(ctx context.Context, l lists) error {
 			if k >= 0 {
 				cmds = append(cmds, []string{"rm", "-f", name})
 			}
-			cmds = append(cmds, []string{"run", "-d", "--name", name, "--node", n.Name, "--network", "default", "--dns", lab.Outside.String(), "--", w.whoami()})
+			cmds = append(cmds, []string{"run", "-d", "--name", name, "--node", n.Name, "--restart", "always",
+				"--network", "default", "--dns", w.lab.Gateway().String(), "--", w.whoami()})
 		}
 		for _, net := range sorted(w.model.nets) {
 			if k < 0 || !l.tasks[k].runs() || !slices.ContainsFunc(l.tasks[k].Attachments, func(a onNet) bool { return a.NetworkName == net }) {

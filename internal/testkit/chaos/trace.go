@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/shoalnet/shoal/internal/sleep"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // route is a connection that 'shoal trace' is asked about, and that is then made.
@@ -99,7 +98,7 @@ func (w *world) checkTraces(ctx context.Context, when string, routes []route) {
 
 // compare returns an error if 'shoal trace' and real connections disagree, in either direction.
 func (w *world) compare(ctx context.Context, r route) error {
-	source, ns := lab.Outside.String(), w.underlay()
+	source, ns := w.lab.Gateway().String(), w.underlay()
 	if r.from != "" {
 		var err error
 		source = w.client(r.from)

@@ -4,16 +4,19 @@ package mcast
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 
 	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/testkit/packets"
 )
 
 // Socket is a UDP socket on a port of all addresses.
@@ -21,6 +24,7 @@ type Socket struct {
 	*net.UDPConn
 	to     netip.AddrPort
 	device *net.Interface // nil: the kernel selects it
+	mtu    int            // of that device, or the least of the namespace's devices
 }
 
 // Datagram is what a Socket has received.
@@ -39,6 +43,9 @@ func Open(netns, device string, to netip.AddrPort, listens bool) (*Socket, error
 			if s.device, err = net.InterfaceByName(device); err != nil {
 				return err
 			}
+		}
+		if s.mtu, err = mtuOf(s.device); err != nil {
+			return err
 		}
 		network, local := "udp4", &net.UDPAddr{}
 		if to.Addr().Is6() {
@@ -59,6 +66,24 @@ func Open(netns, device string, to netip.AddrPort, listens bool) (*Socket, error
 		return nil, fmt.Errorf("socket for %s in %s: %w", to, netns, err)
 	}
 	return s, nil
+}
+
+// mtuOf returns the MTU of a device, or for nil the least one in the current namespace.
+func mtuOf(device *net.Interface) (int, error) {
+	if device != nil {
+		return device.MTU, nil
+	}
+	all, err := net.Interfaces()
+	if err != nil {
+		return 0, err
+	}
+	mtu := math.MaxInt
+	for _, d := range all {
+		if d.Flags&net.FlagUp != 0 {
+			mtu = min(mtu, d.MTU)
+		}
+	}
+	return mtu, nil
 }
 
 func (s *Socket) configure(join bool) error {
@@ -123,4 +148,15 @@ func (s *Socket) Reaches(member *Socket, text string, wait time.Duration) error 
 		}
 	}
 	return fmt.Errorf("nothing arrives at %s within %s", s.to, wait)
+}
+
+// Carries sends a datagram of each size until a member has it.
+func (s *Socket) Carries(member *Socket, text string, wait time.Duration) error {
+	for _, size := range slices.Backward(packets.Sizes) {
+		n := size.At(s.mtu, s.to.Addr().Is6())
+		if err := s.Reaches(member, text+strings.Repeat(".", max(0, n-len(text))), wait); err != nil {
+			return fmt.Errorf("a %s datagram of %d bytes: %w", size, n, err)
+		}
+	}
+	return nil
 }

@@ -7,6 +7,7 @@
 //
 // Every request resolves the name, makes a connection of its own and ends it; with
 // -keepalive, of HTTP, it takes one that is idle where there is any.
+// With -sizes, requests are in turn fragmented, as long as the MTU, and small.
 // Requests are bounded in number and time. SIGINT and SIGTERM end it early; it
 // prints all the same.
 package main
@@ -28,6 +29,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/testkit/packets"
 )
 
 // Result is what is printed.
@@ -51,7 +54,19 @@ type Result struct {
 
 const maxRequests = 1_000_000
 
-var hostHeader = flag.String("host", "", "Host header of HTTP requests (default: the URL's host)")
+var (
+	hostHeader = flag.String("host", "", "Host header of HTTP requests (default: the URL's host)")
+	allSizes   = flag.Bool("sizes", false, "send fragmented, full and small requests in turn (default: only small ones)")
+)
+
+// sizeOf returns the size of the nth request. The order shifts from round to round, so that each of three servers
+// gets each size.
+func sizeOf(n int) packets.Size {
+	if !*allSizes {
+		return packets.Small
+	}
+	return packets.Sizes[(n+n/len(packets.Sizes))%len(packets.Sizes)]
+}
 
 func main() {
 	n := flag.Int("n", 0, "requests (0: as many as -for allows)")
@@ -93,13 +108,13 @@ func run(args []string, n int, rate float64, length, timeout time.Duration, keep
 	r := &Result{Hosts: map[string]int{}, Clients: map[string]int{}, Errors: map[string]int{}, FirstFailure: -1, LastFailure: -1, Started: time.Now()}
 	var mu sync.Mutex
 	var lat []float64
-	one := func() {
+	one := func(i int) {
 		begun := time.Since(r.Started).Seconds()
 		start := time.Now()
 		// A request that was begun is finished, even when the time is up.
 		rctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
-		a, err := ask(rctx)
+		a, err := ask(rctx, sizeOf(i))
 		mu.Lock()
 		defer mu.Unlock()
 		r.Requests++
@@ -126,8 +141,8 @@ func run(args []string, n int, rate float64, length, timeout time.Duration, keep
 		var wg sync.WaitGroup
 		t := time.NewTicker(time.Duration(float64(time.Second) / rate))
 	loop:
-		for range n {
-			wg.Go(one)
+		for i := range n {
+			wg.Go(func() { one(i) })
 			select {
 			case <-ctx.Done():
 				break loop
@@ -138,7 +153,7 @@ func run(args []string, n int, rate float64, length, timeout time.Duration, keep
 		wg.Wait()
 	} else {
 		for i := 0; i < n && ctx.Err() == nil; i++ {
-			one()
+			one(i)
 		}
 	}
 	r.Seconds = time.Since(r.Started).Seconds()
@@ -153,17 +168,20 @@ func run(args []string, n int, rate float64, length, timeout time.Duration, keep
 type answer struct{ Host, Client string }
 
 // asker returns how one request is made; with keep on connections that stay.
-func asker(u *url.URL, keep bool) (func(context.Context) (answer, error), error) {
+func asker(u *url.URL, keep bool) (func(context.Context, packets.Size) (answer, error), error) {
 	var d net.Dialer
 	switch u.Scheme {
 	case "http":
 		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: !keep, MaxIdleConnsPerHost: 16, DialContext: d.DialContext}}
-		return func(ctx context.Context) (a answer, err error) {
+		return func(ctx context.Context, size packets.Size) (a answer, err error) {
 			req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 			if err != nil {
 				return a, err
 			}
 			req.Host = *hostHeader
+			if size != packets.Small {
+				req.Header.Set(packets.PadHeader, size.Pad())
+			}
 			resp, err := client.Do(req)
 			if err != nil {
 				return a, err
@@ -183,24 +201,23 @@ func asker(u *url.URL, keep bool) (func(context.Context) (answer, error), error)
 		if keep {
 			return nil, fmt.Errorf("-keepalive: use it with http, not %s", u.Scheme)
 		}
-		return func(ctx context.Context) (a answer, err error) {
+		return func(ctx context.Context, size packets.Size) (a answer, err error) {
 			c, err := d.DialContext(ctx, u.Scheme, u.Host)
 			if err != nil {
 				return a, err
 			}
 			defer c.Close()
 			dl, _ := ctx.Deadline()
-			_ = c.SetDeadline(dl)
-			if _, err := c.Write([]byte("hello\n")); err != nil {
-				return a, err
-			}
 			if u.Scheme == "udp" {
-				buf := make([]byte, 64<<10)
-				n, err := c.Read(buf)
+				b, err := size.Ask(c, dl)
 				if err != nil {
 					return a, err
 				}
-				return a, json.Unmarshal(buf[:n], &a)
+				return a, json.Unmarshal(b, &a)
+			}
+			_ = c.SetDeadline(dl)
+			if _, err := io.WriteString(c, size.Pad()+"\n"); err != nil {
+				return a, err
 			}
 			b, err := bufio.NewReader(c).ReadBytes('\n')
 			if err != nil {
@@ -218,7 +235,7 @@ func short(err error) string {
 	switch {
 	case errors.As(err, &dns):
 		return "name: " + dns.Err
-	case errors.Is(err, context.DeadlineExceeded), os.IsTimeout(err):
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), os.IsTimeout(err):
 		return "timeout"
 	}
 	var no syscall.Errno

@@ -5,10 +5,14 @@
 //
 // HTTP answers GET / with a JSON object; UDP answers each datagram, TCP each
 // line, with the same object on one line. SIGTERM lets requests end.
+//
+// Long requests get long answers: HTTP repeats the header X-Pad, and spaces fill
+// a datagram up to the length of its request.
 package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -60,12 +64,12 @@ func run(httpAddr, udpAddr, tcpAddr string) error {
 		go func() {
 			buf := make([]byte, 64<<10)
 			for {
-				_, from, err := pc.ReadFrom(buf)
+				n, from, err := pc.ReadFrom(buf)
 				if err != nil {
 					return
 				}
 				b, _ := json.Marshal(answer{Host: host, Server: pc.LocalAddr().String(), Client: from.String()})
-				_, _ = pc.WriteTo(b, from)
+				_, _ = pc.WriteTo(append(b, bytes.Repeat([]byte{' '}, max(0, n-len(b)))...), from)
 			}
 		}()
 	}
@@ -101,6 +105,7 @@ func run(httpAddr, udpAddr, tcpAddr string) error {
 			}
 			return
 		}
+		w.Header()["X-Pad"] = r.Header["X-Pad"]
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(*status)
 		_ = json.NewEncoder(w).Encode(answer{Host: host, Server: local.String(), Client: r.RemoteAddr, Path: r.URL.Path})
