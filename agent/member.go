@@ -103,6 +103,7 @@ type member struct {
 	address    *address.Watcher
 	addresses  *holder.Keeper
 	encryption *encryption.Status
+	keys       *encryption.Exchange
 	tasks      *runner.Tasks
 	writers    *writers.Renewer
 	taskNode   *tasknode.Node
@@ -221,6 +222,7 @@ func (m *member) start() error {
 	m.run(m.mover.Run)
 	m.run(m.plugins.Run)
 	m.run(m.encryption.Run)
+	m.run(m.keys.Run)
 	m.run(m.certs.Run)
 	m.run(m.paths.Run)
 	m.run(m.address.Run)

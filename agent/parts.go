@@ -169,6 +169,10 @@ func (m *member) buildNetwork(id identity.Identity) {
 		Keys:          func() spec.Encryption { return m.assigned.Get().Encryption() },
 		WireGuardKind: m.cfg.WireGuardKind, View: m.data.View, OpenProber: encryption.Opens(m.cfg.OpenProber), Bypass: m.data.BypassFailed,
 	})
+	m.keys = encryption.NewExchange(encryption.ExchangeConfig{
+		Node: id.NodeID, Signer: m.creds.Signer(), Notes: m.g, Assignment: m.assigned.Get, Own: m.encryption.OwnKeys,
+		Changed: m.data.Wake, Log: m.log,
+	})
 }
 
 // buildTasks creates the runners of tasks, and the parts that count their traffic.

@@ -40,6 +40,7 @@ func (m sources) Claims() (refused func(spec.Endpoint) bool) {
 
 // Check implements dataplane.Sources.
 func (m sources) Check(v *spec.View) {
+	m.keys.Apply(v)
 	m.claims.End(v)
 	m.paths.Follow(v)
 	m.addresses.Follow(v)

@@ -76,12 +76,13 @@ func TestPowerCut(t *testing.T) {
 	s.ok("node1", "shoal image load -i %s", image)
 	s.ok("node2", "shoal image load -i %s", image)
 	s.ok("node1", "shoal net create app")
+	s.ok("node1", "shoal net create --opt encrypted safe")
 	s.ok("node1", "sh -ec 'echo start | shoal config create word -; echo s3cret | shoal secret create key -'")
 	runs := t.TempDir()
 	for _, service := range []string{
 		"web --mode global --constraint node.role==worker -p 8080:80 -- " + bin + "/whoami",
-		"db --constraint node.name==node2 --stable-addresses --config source=word,target=/word --mount source=data,target=/data " +
-			"box:1 sh -c 'cat /word >>/data/starts; exec /bin/whoami'",
+		"db --constraint node.name==node2 --network safe --stable-addresses --config source=word,target=/word " +
+			"--mount source=data,target=/data box:1 sh -c 'cat /word >>/data/starts; exec /bin/whoami'",
 		"vault --constraint node.name==node3 --secret key -- sleep 1d",
 		"writer --constraint node.name==node3 --single-writer -- sleep 1d",
 		"once --constraint node.name==node3 --restart-condition none -- sleep 1d",
@@ -89,7 +90,7 @@ func TestPowerCut(t *testing.T) {
 	} {
 		s.ok("node1", "shoal svc create -q --network app --name %s", service)
 	}
-	s.ok("node1", "shoal run -d --name client --node node3 --network app --restart always -- sleep 1d")
+	s.ok("node1", "shoal run -d --name client --node node3 --network app --network safe --restart always -- sleep 1d")
 	db := s.running("db")[0]
 	s.awaitAssignment(s.task("client").ID, "node3")
 	s.awaitAssignment(db.ID, "node2")
@@ -98,8 +99,16 @@ func TestPowerCut(t *testing.T) {
 		for _, node := range []string{"node2", "node3"} {
 			s.awaitServers("the port of "+node, 2, func() load { return s.outsideLoad("-n", "6", "http://"+s.addrOf(node)+":8080/") })
 		}
-		for url, servers := range map[string]int{"http://web/": 2, "udp://db:9000": 1, "http://" + db.Attachments[0].Addrs[0] + "/": 1} {
-			s.awaitServers(url, servers, func() load { return s.parseLoad(s.ok("node3", "shoal exec client %s/load -sizes -n 6 %s", bin, url)) })
+		for url, servers := range map[string]int{
+			"http://web/": 2, "udp://db.app:9000": 1, "http://db.safe/": 1, "http://" + db.Attachments[0].Addrs[0] + "/": 1,
+		} {
+			s.awaitServers(url, servers, func() load {
+				r := s.on("node3", "shoal", "exec", "client", bin+"/load", "-sizes", "-n", "6", url)
+				if r.code != 0 { // the client may not run yet
+					return load{Errors: map[string]int{r.err: 1}}
+				}
+				return s.parseLoad(r.out)
+			})
 		}
 	}
 	has := func(file, want string) {

@@ -110,7 +110,7 @@ func (s *Status) cantEncrypt() error {
 	if err := s.encrypts.check(s.cfg, e.On(), time.Now()); err != nil {
 		return err
 	}
-	if !e.On() || len(s.encryptionKeys()) > 0 {
+	if !e.On() || len(s.OwnKeys()) > 0 {
 		return nil
 	}
 	for _, f := range s.cfg.Overlay.Failed() {
@@ -122,8 +122,8 @@ func (s *Status) cantEncrypt() error {
 	return nil
 }
 
-// encryptionKeys returns the public keys of this node's devices.
-func (s *Status) encryptionKeys() []spec.EncryptionKey {
+// OwnKeys returns the public keys of this node's devices.
+func (s *Status) OwnKeys() []spec.EncryptionKey {
 	if seen := s.cfg.Overlay.Seen(); seen != nil {
 		return seen.Keys()
 	}
@@ -137,7 +137,7 @@ func (s *Status) Report(r *shoalv1.ReportRequest) {
 		r.EncryptsWhy = err.Error()
 		return
 	}
-	r.Encrypts, r.EncryptionKeys = true, api.EncryptionKeys(s.encryptionKeys())
+	r.Encrypts, r.EncryptionKeys = true, api.EncryptionKeys(s.OwnKeys())
 }
 
 // Text describes how encrypted networks work on this node, and reports whether they do.
