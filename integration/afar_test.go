@@ -17,6 +17,12 @@ import (
 // The requests have all sizes, and the task sends them by TCP and by UDP.
 func (s site) fromAfar(service, network string, ports ...string) {
 	s.Helper()
+	s.fromAfarAt(service, network, 9000, ports...)
+}
+
+// fromAfarAt is fromAfar for a whoami with another UDP port.
+func (s site) fromAfarAt(service, network string, udpPort int, ports ...string) {
+	s.Helper()
 	replicas := s.running(service)
 	if len(replicas) == 0 {
 		s.Fatalf("%s has no replica", service)
@@ -31,8 +37,8 @@ func (s site) fromAfar(service, network string, ports ...string) {
 			far = n.Name
 		}
 	}
-	out := s.ok("node1", "shoal run --rm --node %s --network %s -- sh -ec '%[3]s http://%[4]s/; %[3]s udp://%[4]s:9000'",
-		far, network, fmt.Sprintf("%s/load -sizes -n %d -timeout %s", bin, 10*len(replicas), slow(5*time.Second)), service)
+	out := s.ok("node1", "shoal run --rm --node %s --network %s -- sh -ec '%[3]s http://%[4]s/; %[3]s udp://%[4]s:%[5]d'",
+		far, network, fmt.Sprintf("%s/load -sizes -n %d -timeout %s", bin, 10*len(replicas), slow(5*time.Second)), service, udpPort)
 	byTCP, byUDP, _ := strings.Cut(out, "\n")
 	s.fair(service+" from a task on "+far, s.parseLoad(byTCP), len(replicas))
 	s.fair(service+" by UDP from a task on "+far, s.parseLoad(byUDP), len(replicas))

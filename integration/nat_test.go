@@ -60,6 +60,8 @@ func (s site) behindNAT(node string) (private string) {
 			s.Fatalf("%s: %v: %s", line, err, out)
 		}
 	}
+	// A router gets its packets with their sums. A NAT would spoil the outer sum of a tunnel whose inner one is still open.
+	s.must(nltest.RealChecksums(n.Netns))
 	s.must(nltest.RealChecksums(router))
 	return private
 }
