@@ -2,6 +2,7 @@ package lab
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"os"
@@ -104,8 +105,22 @@ func TestPublicAddresses(t *testing.T) {
 	}
 }
 
+// tapCable stands for a pair of real cards, which a lab can't create again.
+func tapCable(nodeNetns, device, underlayNetns, port string) error {
+	add := func(netns, name string) error {
+		return nl.Do(netns, func() error {
+			return netlink.LinkAdd(&netlink.Tuntap{LinkAttrs: netlink.LinkAttrs{Name: name}, Mode: netlink.TUNTAP_MODE_TAP})
+		})
+	}
+	return errors.Join(add(nodeNetns, device), add(underlayNetns, port))
+}
+
 func TestPowerCut(t *testing.T) {
-	l := fakeLab(t, Options{})
+	t.Run("veth", func(t *testing.T) { testPowerCut(t, fakeLab(t, Options{})) })
+	t.Run("cable", func(t *testing.T) { testPowerCut(t, fakeLab(t, Options{Cable: tapCable, Cards: CardsVirtio})) })
+}
+
+func testPowerCut(t *testing.T, l *Lab) {
 	n := &l.NodeList[1]
 	task, disk := n.Netns+"-task-x", filepath.Join(n.Dir, "data")
 	mounted := filepath.Join(disk, "volume")
