@@ -172,6 +172,10 @@ func (m *member) buildNetwork(id identity.Identity) {
 		Keys:          func() spec.Encryption { return m.assigned.Get().Encryption() },
 		WireGuardKind: m.cfg.WireGuardKind, View: m.data.View, OpenProber: encryption.Opens(m.cfg.OpenProber), Bypass: m.data.BypassFailed,
 	})
+	m.keys = encryption.NewExchange(encryption.ExchangeConfig{
+		Node: id.NodeID, Signer: m.creds.Signer(), Notes: m.g, Assignment: m.assigned.Get, Own: m.encryption.OwnKeys,
+		Changed: m.data.Wake, Log: m.log,
+	})
 }
 
 // buildTasks creates the runners of tasks, and the parts that count their traffic.
@@ -192,6 +196,7 @@ func (m *member) buildTasks(id identity.Identity) {
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup,
 		AwaitRequests: m.open.Wait, Checkpoint: m.cache.Save, Farthest: m.g.Distances().Farthest,
 		FrozenDir:      filepath.Join(m.cfg.DataDir, "frozen"),
+		ConfigDir:      filepath.Join(m.cfg.DataDir, "configs"),
 		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Leases: m.writers, Journal: m.journal, Log: m.log,
 	})
 	m.groups = groups.New(groups.Config{
