@@ -156,10 +156,10 @@ declare -A topics=(
   [data]='data datamembers dataunpinned stableclusters'
   [docker]='differential docker dockernode dockerterminal'
   [faults]='calm chaos files large names readdress service'
-  [network]='attack causes compare encrypted encryptlater fastpath firewalladvice flood multicast outside scenes sceneupgrade sockets stable'
+  [network]='attack causes compare encrypted encryptlater fastpath firewalladvice flood multicast offload outside scenes sceneupgrade sockets stable'
   [routes]='canary proxy routecerts routeorders'
   [door]='door'
-  [mesh]='distance mesh meshcopy meshguest meshupgrade'
+  [mesh]='distance mesh meshcopy meshguest meshupgrade power'
   [nat]='meshchaos'
 )
 
