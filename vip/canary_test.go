@@ -55,3 +55,42 @@ func TestCanaryShare(t *testing.T) {
 		}
 	})
 }
+
+// TestCanaryAtItsLimits: a version gets all connections if the other has no ready replica, whatever its share is.
+func TestCanaryAtItsLimits(t *testing.T) {
+	for _, c := range []struct {
+		stable, canary, percent int
+		want                    string // weights, the stable replicas first
+	}{
+		{0, 2, 0, "[1 1]"}, {0, 2, 30, "[1 1]"}, {0, 2, 100, "[1 1]"},
+		{2, 0, 0, "[1 1]"}, {2, 0, 30, "[1 1]"}, {2, 0, 100, "[1 1]"},
+		{1, 1, 0, "[1 0]"}, {1, 1, 1, "[99 1]"}, {1, 1, 50, "[1 1]"}, {1, 1, 99, "[1 99]"}, {1, 1, 100, "[0 1]"},
+		{1, 1, -5, "[1 0]"}, {1, 1, 105, "[0 1]"},
+		{2, 1, 10, "[9 9 2]"}, {1, 3, 25, "[9 1 1 1]"}, {3, 2, 1, "[66 66 66 1 1]"},
+		{4, 3, 1, "[247 248 247 248 3 3 4]"}, // exact weights would need 1,200 slots
+	} {
+		s := svc("web", spec.EndpointModeVIP, spec.VIPs{Network: "aaa", Addrs: []netip.Addr{ip("10.0.1.2")}})
+		s.Canary = &spec.Canary{Tag: "-new", Percent: c.percent}
+		v := &spec.View{Self: "n1", Networks: []spec.Network{netA}, Services: []spec.Service{s}}
+		for i := range c.stable + c.canary {
+			task := fmt.Sprint(i)
+			if i >= c.stable {
+				task += "-new"
+			}
+			v.Endpoints = append(v.Endpoints, ep(task, "web", "aaa", "n1", spec.EndpointActive, fmt.Sprint("10.0.1.", 10+i)))
+		}
+		if got := weightsOf(v); got != c.want {
+			t.Errorf("%d stable replicas and %d of a canary at %d %%: weights %s, want %s", c.stable, c.canary, c.percent, got, c.want)
+		}
+	}
+}
+
+// weightsOf returns the weights of a View's first server.
+func weightsOf(v *spec.View) string {
+	v.Sort()
+	var weights []int
+	for _, b := range vip.Desired(v).Networks[0].Servers[0].Backends {
+		weights = append(weights, b.Weight)
+	}
+	return fmt.Sprint(weights)
+}
