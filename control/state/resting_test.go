@@ -60,3 +60,46 @@ func TestAFullSubnetGivesRestingAddresses(t *testing.T) {
 		t.Errorf("addresses were given in the order %s, then %s; want the one that has rested longest", first, second)
 	}
 }
+
+// TestAddressesRestUntilTheLastAbsentNodeIsBack: each of two absent nodes may know other addresses, and the return of
+// one doesn't free those of the other.
+func TestAddressesRestUntilTheLastAbsentNodeIsBack(t *testing.T) {
+	for _, order := range [][2]int{{0, 1}, {1, 0}} {
+		c := newCluster(t)
+		c.join("busy")
+		absent := []*simNode{c.join("first"), c.join("second")}
+		c.must(Command{RaiseLevel: &RaiseLevel{Level: Level}})
+		c.network("app", "10.7.0.0/25")
+		app := spec.NetworkAttachment{Network: "app"}
+		c.run("client1", "first", app)
+		c.run("client2", "second", app)
+		// The second db starts after the first node has left, so only the second node knows it.
+		known := map[netip.Addr]bool{}
+		for _, n := range absent {
+			known[c.run("db", "busy", app).Task.Attachments[0].Addrs[0]] = true
+			c.settle()
+			c.down(n)
+			c.must(Command{StopTask: &StopTask{Ref: "db", Remove: true}})
+			c.settle()
+		}
+		// given returns how many of the known addresses the next tasks get, in more than one round of the subnet.
+		given := func() (count int) {
+			for range 130 {
+				if known[c.passThrough("busy")] {
+					count++
+				}
+			}
+			return count
+		}
+		for i, next := range order {
+			if n := given(); n > 0 {
+				t.Fatalf("with %d of the nodes back in the order %v, %d known addresses were given out", i, order, n)
+			}
+			c.back(absent[next])
+			c.settle()
+		}
+		if n := given(); n < len(known) {
+			t.Errorf("%d of %d known addresses were given out after both nodes are back", n, len(known))
+		}
+	}
+}
