@@ -157,6 +157,10 @@ func TestRulesOfPorts(t *testing.T) {
 	rules(golden, ports(), dual)("and else by IPv6", route, view(func(v *spec.View) { v.Networks[0].Subnets = subnets("fd00:1::/64") }))
 	rules(golden, dual, ports(tcp(443, spec.PortIngress)), public("203.0.113.1 2001:db8::1", "n1"))("the proxy keeps its published ports at a route's address",
 		service(func(s *spec.Service) { s.Spec.Routes = []spec.Route{{Host: "a.test", Options: "address=public"}} }))
+	rules(golden, ports(tcp(80, spec.PortIngress)), public("203.0.113.1 2001:db8::1", "n1"), func(v *spec.View, s *spec.Service, b *spec.Sandbox) {
+		dual(v, s, b)
+		s.VIPs[0].Addrs = ips("fd00:1::2")
+	})("of the IP versions that they have", service(func(s *spec.Service) { s.Spec.Routes = []spec.Route{{Host: "a.test", Options: "address=public"}} }))
 }
 
 func TestRulesOfLocalPorts(t *testing.T) {
@@ -218,7 +222,13 @@ func TestRulesOfFloatingAddresses(t *testing.T) {
 	}))
 	rule("a witness answers if any node does", view(func(v *spec.View) { v.Peers[1].Liveness = spec.PeerSuspect }))
 	rule("the witness has the next higher number", view(func(v *spec.View) { v.Peers[0].Number, v.Peers[1].Number = 2, 1 }))
-	rule("or else the lowest", view(func(v *spec.View) { v.Peers[0].Number = 4 }))
+	rule("among many, too", view(func(v *spec.View) {
+		for n := 10; n < 60; n++ {
+			v.Peers = append(v.Peers, spec.Peer{ID: fmt.Sprint("p", n), Number: n, Addr: ip("192.0.2.9"), Floats: true})
+		}
+	}), ports())
+	rule("a dead node is no witness", view(func(v *spec.View) { v.Peers[1].Liveness, v.Peers[2].Liveness = spec.PeerDead, spec.PeerDead }))
+	rule("after the highest number comes the lowest", view(func(v *spec.View) { v.Peers[0].Number = 4 }))
 	for _, c := range []struct {
 		name   string
 		change func(*spec.Peer)
@@ -256,6 +266,8 @@ func TestRulesOfEgress(t *testing.T) {
 		egress, view(func(v *spec.View) {
 			v.Agents = []netip.AddrPort{netip.MustParseAddrPort("[2001:db8::9]:1"), netip.MustParseAddrPort("0.0.0.0:1"), {}}
 		}))
+	rule("nodes of another IP version are no direct ways", view(func(v *spec.View) { v.Agents = []netip.AddrPort{netip.MustParseAddrPort("[2001:db8::9]:1")} }))
+	rule("a node without a task still has the exit", task(func(b *spec.Sandbox) { b.Egress = "" }))
 	rule("other tasks, networks and addresses aren't bound", view(func(v *spec.View) {
 		b := &v.Sandboxes[0]
 		b.Attachments = []spec.Attachment{{Network: "no-such", Addrs: ips("10.0.1.11")}, {Network: appID, Addrs: ips("10.0.1.10 10.9.0.1")}}
@@ -379,6 +391,9 @@ func TestDiffRules(t *testing.T) {
 		ingress.Private{Addr: ip("10.0.1.2")})
 	rule("a port that a program holds is taken back, and refused once for both IP versions", with(dual, incomplete), both, holder("", false), holder("", true))
 	rule("a program may hold it only for IPv6", both, both, holder("", true))
+	bound, held := with(ports(at(tcp(8080, spec.PortIngress), "192.0.2.1"))), holder("", false)
+	held.Addr = ip("192.0.2.1")
+	rule("or at the port's only address", bound, bound, held)
 	rule("a held port isn't put", with(), none, holder("", false))
 	rule("a program keeps its own addresses, and its loopback without a word", both, both,
 		holder("192.0.2.1", false), holder("127.0.0.1", false), holder("2001:db8::1", true), holder("192.0.2.9", false))

@@ -151,3 +151,20 @@ func TestAnswersAndRefusals(t *testing.T) {
 	}
 	section("the next subnet follows the last, or the error counts what fills the pools")
 }
+
+func TestNextSubnetReturnsToThePoolsStart(t *testing.T) {
+	p := prefixes("10.0.0.0/22 10.0.2.0/24 10.0.3.0/24")
+	if got, err := NextSubnet(p[:1], 24, p[1], []Block{{Prefix: p[2]}}); got.String() != "10.0.0.0/24" {
+		t.Errorf("got %s, %v", got, err)
+	}
+	if got, _ := NextSubnet(p[:1], 24, netip.Prefix{}, []Block{{Prefix: netip.MustParsePrefix("10.0.0.255/32")}}); got.String() != "10.0.1.0/24" {
+		t.Errorf("with the last address of the first subnet taken, the next is %s", got)
+	}
+}
+
+func TestNobodyHoldsAFreeOrForeignAddress(t *testing.T) {
+	s := space(t, "10.0.0.0/24", "10.9.0.1")
+	if _, held := s.Holder(netip.MustParseAddr("10.9.0.1")); held || s.Release(netip.MustParseAddr("10.0.0.7"), "") {
+		t.Error("an address outside of the subnet is reserved, or a free one is released")
+	}
+}

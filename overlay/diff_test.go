@@ -97,6 +97,13 @@ func TestDiffRules(t *testing.T) {
 		}
 		edit(have, egress, func(o *overlay.Egress) { o.MTU = 1000 })
 	})
+	var stray overlay.State
+	stray.Add(overlay.Stray{Dev: "half"})
+	ops, _ := overlay.Diff(overlay.State{Complete: true}, stray, time.Time{})
+	golden.Check("what is in the host's namespace belongs to the node", goldentest.Fields(ops[0].(overlay.Op).Owner()))
+	golden.Check("other tasks are still wired", verbs(diff(with(keyed, func(v *spec.View) {
+		v.Sandboxes = append(v.Sandboxes, spec.Sandbox{Task: "new", Name: "new", Netns: "new"})
+	}), func(have *overlay.State) { edit(have, veth, func(o *overlay.Port) { o.MTU = 1000 }) })))
 	strays := func(have *overlay.State) {
 		have.Add(overlay.Stray{Netns: appNetns, Dev: "half"})
 		have.Add(overlay.Oddity{Netns: "web", Kind: "rule", What: "7"})
@@ -218,7 +225,11 @@ func TestRulesOfHandover(t *testing.T) {
 		target overlay.Target
 	)
 	pass := func() []reconcile.Op {
-		ops, _ := target.Diff(overlay.Desired(v), m.Clone(), time.Time{})
+		have := m.Clone()
+		ops, _ := target.Diff(overlay.Desired(v), have, time.Time{})
+		if !have.Alike(m.State) {
+			t.Error("Diff has changed the observed State")
+		}
 		for _, op := range ops {
 			if err := target.Apply(t.Context(), op); (err != nil) != (m.fails != "" && strings.Contains(op.String(), m.fails)) {
 				t.Errorf("%s: %v", op, err)
@@ -248,7 +259,8 @@ func TestRulesOfHandover(t *testing.T) {
 
 	story()
 	rule("a new namespace gets its pair", func() { unplug(); m.fails = "route default" })
-	rule("what has failed in the first setup is tried again", func() { m.fails = "" })
+	rule("what has failed in the first setup is tried again", func() {})
+	rule("as often as it takes", func() { m.fails = "" })
 	rule("what the task removes stays removed", defaultRoute)
 	rule("what it adds stays, too", func() { m.Add(own); m.Add(overlay.Addr{Netns: "web", Dev: "tun0"}) })
 	rule("the network's side is still mended and cleaned", func() {
@@ -278,8 +290,12 @@ func TestRulesOfHandover(t *testing.T) {
 	attachments := v.Sandboxes[0].Attachments
 	rule("a network that the task leaves is forgotten", func() { v.Sandboxes[0].Attachments = nil })
 	rule("so it is wired when the task returns", func() { unplug(); v.Sandboxes[0].Attachments = attachments })
-	rule("a pair that changes gets more than one try", func() { v.Sandboxes[0].Attachments[0].MAC, m.fails = "02:00:00:00:00:07", "veth" })
-	rule("until it is there", func() { m.fails = "" })
+	rule("a pair that changes begins anew", func() {
+		pass()
+		defaultRoute()
+		v.Sandboxes[0].Attachments[0].MAC, m.fails = "02:00:00:00:00:07", "veth"
+	})
+	rule("and gets more than one try", func() { m.fails = "" })
 
 	story()
 	rule("a new agent leaves a started task alone, but for a redirect of another form", func() {
@@ -288,7 +304,12 @@ func TestRulesOfHandover(t *testing.T) {
 		v.Sandboxes[0].Handover.Started = true
 	})
 	story()
-	rule("which the task may also have removed", func() {
+	rule("one that only has another port is the task's", func() {
+		edit(&m.State, overlay.Redirect{Netns: "web"}, func(o *overlay.Redirect) { o.Port = 1 })
+		v.Sandboxes[0].Handover.Started = true
+	})
+	story()
+	rule("as is its removal", func() {
 		m.Remove(overlay.Redirect{Netns: "web"}.Key())
 		v.Sandboxes[0].Handover.Started = true
 	})

@@ -24,7 +24,8 @@ func step(r *rand.Rand, was *spec.View, version uint64) *spec.View {
 	addrs := ips(fmt.Sprintf("10.0.%d.%d", 1+which, 2+r.IntN(7)))
 	switch r.IntN(20) {
 	case 0:
-		v.Level, v.Underlay.MTU = r.IntN(9), 1400+r.IntN(2)
+		v.Level, v.Underlay.MTU, v.Instance = r.IntN(9), 1300+200*r.IntN(2), []string{"i", "i", "j"}[r.IntN(3)]
+		v.Underlay.Addr = ips("192.0.2.1", "192.0.2.1", "192.0.2.1", "2001:db8::1")[r.IntN(4)]
 	case 1:
 		v.Agents = []netip.AddrPort{netip.AddrPortFrom(ip("192.0.2.3"), uint16(2376+r.IntN(2))), netip.MustParseAddrPort("192.0.2.2:2377")}
 	case 2, 3:
@@ -108,7 +109,12 @@ func TestTargetEqualsDiff(t *testing.T) {
 			have = before.Resolve(have)
 		case 2:
 			have = want.Resolve(have)
-			have.Remove(overlay.VXLAN{Netns: "i-net-app-app222"}.Key())
+			if o, ok := have.Get(vxlan.Key()).(overlay.VXLAN); ok && r.IntN(2) == 0 {
+				o.Broken = true
+				have.Add(o)
+			} else {
+				have.Remove(vxlan.Key())
+			}
 		}
 		got, _ := target.Diff(want, have, time.Time{})
 		if all, _ := overlay.Diff(want, have, time.Time{}); verbs(got) != verbs(all) {
@@ -135,5 +141,31 @@ func TestEachPartMakesADifference(t *testing.T) {
 		if is := a.Is(b); is != (name != "Complete" && name != "objects") {
 			t.Errorf("with another %q, the States are one: %t", name, is)
 		}
+	}
+}
+
+// TestTargetSeesALostRoute: it asks for a route to another node's task until the kernel has that again.
+func TestTargetSeesALostRoute(t *testing.T) {
+	want, target := overlay.Desired(small()), overlay.NewTarget(nil)
+	whole := want.Resolve(overlay.State{})
+	less := whole.Clone()
+	less.Remove(overlay.Route{Netns: appNetns, Dst: netip.MustParsePrefix("10.0.1.20/32")}.Key())
+	for i, have := range []overlay.State{whole, less, less, whole, less} {
+		if ops, _ := target.Diff(want, have, time.Time{}); len(ops) != whole.Len()-have.Len() {
+			t.Errorf("pass %d: %v", i, ops)
+		}
+	}
+}
+
+// TestMemoForgetsWhatItMissed: changes while this node is unknown count when it is known again.
+func TestMemoForgetsWhatItMissed(t *testing.T) {
+	var memo overlay.Memo
+	was := small()
+	memo.Desired(was)
+	for _, v := range []*spec.View{with(second, func(v *spec.View) { v.Peers = v.Peers[1:] }), with(second)} {
+		if got := memo.Update(v, v.Changes(was), v.ChangedOn(was)); !got.Alike(overlay.Desired(v)) {
+			t.Errorf("got\n%s", got)
+		}
+		was = v
 	}
 }

@@ -177,6 +177,8 @@ func TestRulesOfTasks(t *testing.T) {
 	onLAN := task(func(b *spec.Sandbox, _ *spec.Attachment) { b.OnLAN = true })
 	rule("a LAN takes the default route, and replies keep their path", onLAN)
 	rules(golden, func(v *spec.View) { v.Networks[0].Internal = true })("an internal network needs no such path", onLAN)
+	rules(golden, onLAN, func(v *spec.View) { v.Networks[0].Options = map[string]string{spec.OptMulticast: ""} })(
+		"each device has its own table for that, and its own metric for multicast", task(func(_ *spec.Sandbox, a *spec.Attachment) { a.Iface = "eth3" }))
 	rules(golden, dual)("each IP version has such a path", onLAN)
 	rules(golden, dual)("and a route for VPN clients", owned)
 	rules(golden, dual, owned)("metrics of IPv6 count from 1024", task(func(_ *spec.Sandbox, a *spec.Attachment) { a.Iface = "eth3" }))
@@ -266,7 +268,7 @@ func TestRulesOfOtherNodes(t *testing.T) {
 			}
 			v.Endpoints = append(v.Endpoints, e)
 		}
-		v.Away = []spec.Endpoint{{Task: "away", Network: app, Node: "n9", Addrs: ips("10.0.1.46")}}
+		v.Away = []spec.Endpoint{{Task: "away", Network: app, Node: "n9", Addrs: ips("10.0.1.46", "10.0.1.20", "10.0.1.42")}}
 		v.Sort()
 	}
 	rules(golden, dual)("this node's stand-ins of outside servers lead to the host, if nobody else has the address", outside)
@@ -326,7 +328,8 @@ func TestAddressesOfNodes(t *testing.T) {
 			t.Errorf("%s is a node's MAC address: %t", m, !want)
 		}
 	}
-	if got := overlay.Prefixes(subnets("10.0.2.0/24 none 10.0.0.0/24 10.0.0.0/16")); got != "10.0.0.0/16 10.0.0.0/24 10.0.2.0/24" {
-		t.Errorf("the sorted prefixes are %s", got)
+	list := subnets("10.0.2.0/24 none 10.0.0.0/24 10.0.0.0/16")
+	if got := overlay.Prefixes(list); got != "10.0.0.0/16 10.0.0.0/24 10.0.2.0/24" || list[0].String() != "10.0.2.0/24" {
+		t.Errorf("the sorted prefixes are %s, and the caller's %s", got, list)
 	}
 }

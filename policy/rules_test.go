@@ -62,12 +62,15 @@ func TestDesiredRules(t *testing.T) {
 	}
 	rule("without rules there is no table", func(_ *spec.View, db, _ *spec.Service) { db.Spec.AllowFrom = nil })
 	rule("a network that denies gives everybody lists", func(v *spec.View, _, _ *spec.Service) { v.Networks[0].Policy = spec.PolicyDeny })
+	rule("also without any rule", func(v *spec.View, db, _ *spec.Service) {
+		v.Networks[0].Policy, db.Spec.AllowFrom = spec.PolicyDeny, nil
+	})
 	rule("a service's own outgoing rules replace those of the network", func(v *spec.View, _, web *spec.Service) {
 		v.Networks[0].Policy, web.Spec.AllowTo = spec.PolicyDeny, []string{"db"}
 	})
 	rule("none leaves a service its own tasks", func(_ *spec.View, db, _ *spec.Service) { db.Spec.AllowFrom = []string{"none"} })
 	rule("rules for unknown services and other networks are left out, and each other stands once", func(_ *spec.View, db, _ *spec.Service) {
-		db.Spec.AllowFrom = []string{"nobody", "network=other", "web:5432", "service=web:5432", "db", "network=app:80/tcp", "192.0.2.0/24"}
+		db.Spec.AllowFrom = []string{"nobody", "network=other", "192.0.2.0/24", "web:5432", "service=web:5432", "db", "network=app:80/tcp"}
 	})
 	rule("a name stands for all services that have it", func(v *spec.View, _, _ *spec.Service) {
 		old := service("web", 4)
@@ -103,7 +106,11 @@ func TestDiffRules(t *testing.T) {
 	rule := func(name string, change func(want *spec.View, have *Network)) {
 		v, have := shop(), Desired(shop())
 		change(v, &have.Networks[0])
-		ops, _ := Diff(Desired(v), have, time.Time{})
+		want := Desired(v)
+		ops, _ := Diff(want, have, time.Time{})
+		if !(Target{}).Same(want, Desired(v)) {
+			t.Errorf("%s: Diff has changed the wanted State", name)
+		}
 		var b strings.Builder
 		for _, op := range ops {
 			o := op.(Op)
@@ -128,6 +135,7 @@ func TestDiffRules(t *testing.T) {
 	rule("a missing list is written even if it is empty", func(_ *spec.View, have *Network) { delete(have.Lists, List{To, Gone}) })
 	rule("a stray list is removed", func(_ *spec.View, have *Network) { have.Lists[List{To, "stray"}] = "" })
 	rule("a task that has gone is deleted", func(v *spec.View, _ *Network) { v.Endpoints = v.Endpoints[1:] })
+	rule("but not while the View is incomplete", func(v *spec.View, _ *Network) { v.Endpoints, v.Complete = v.Endpoints[1:], false })
 	rule("changes are sorted", func(v *spec.View, have *Network) {
 		v.Networks[0].Policy, v.Endpoints = spec.PolicyDeny, nil
 		for _, id := range []string{"e", "d", "c", "b", "a"} {
@@ -227,7 +235,7 @@ func TestUpdatesShareWhatStays(t *testing.T) {
 	v = shop()
 	v.Endpoints = nil
 	n := memo.Update(v, spec.ChangedEndpoints, nil).Networks[0]
-	if o := Between(n, first); !shared(n.Lists, first.Lists) || len(o.Del) != 3 {
+	if o := Between(n, first); !shared(n.Lists, first.Lists) || len(o.Del) != 3 || len(Between(Network{Entries: n.Entries}, n).DelLists) != 3 {
 		t.Errorf("without the other nodes' tasks, the lists are shared: %t, and %v are deleted", shared(n.Lists, first.Lists), o.Del)
 	}
 }

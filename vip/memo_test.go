@@ -67,7 +67,7 @@ func TestUpdatesEqualDesired(t *testing.T) {
 	r := rand.New(rand.NewPCG(seedtest.Get(t, 1), 0))
 	was := &spec.View{Self: "n1", Networks: []spec.Network{netA, netB}}
 	var memo vip.Memo
-	last, lastWant := memo.Desired(was), vip.Desired(was)
+	last, lastWant := memo.Update(was, 0, nil), vip.Desired(was)
 	same := func(a, b vip.State) bool {
 		return vip.Target{}.Same(a, b) &&
 			slices.EqualFunc(a.Networks, b.Networks, func(x, y vip.Network) bool { return slices.Equal(x.Claimed, y.Claimed) })
@@ -104,5 +104,19 @@ func TestUpdatesShareWhatStays(t *testing.T) {
 		if name == "Memo" && &after.Networks[0].Servers[1].Backends[0] != &before.Networks[0].Servers[1].Backends[0] {
 			t.Error("Memo derives an unchanged server anew")
 		}
+	}
+}
+
+// TestANewClientChangesWhoIsNear: the memo derives a service that prefers near replicas anew when other tasks come.
+func TestANewClientChangesWhoIsNear(t *testing.T) {
+	was, v := twoServices(), twoServices()
+	was.Services[0].Spec.Balance.Prefer, v.Services[0].Spec.Balance.Prefer = []string{spec.PreferNode}, []string{spec.PreferNode}
+	for i := range 3 {
+		v.Endpoints = append(v.Endpoints, ep(fmt.Sprint("u", i), "", "aaa", "n1", spec.EndpointIdle, fmt.Sprint("10.0.1.", 50+i)))
+	}
+	var memo vip.Memo
+	before := memo.Desired(was).Networks[0].Servers[0].Takes()
+	if after := memo.Update(v, v.Changes(was), v.ChangedOn(was)).Networks[0].Servers[0].Takes(); len(before) != 1 || len(after) != 3 {
+		t.Errorf("connections go to %v, and with three more clients here to %v", before, after)
 	}
 }

@@ -85,6 +85,14 @@ func TestDesiredRules(t *testing.T) {
 		v.Endpoints[1].Addrs = ips("10.9.9.9", "10.0.1.1", "10.0.1.3", "10.0.1.12")
 		web.VIPs[0].Addrs = ips("10.9.9.9", "10.0.1.1", "10.0.1.2", "10.0.1.2")
 	})
+	rule("each address of an endpoint that is no backend is claimed, and orphaned", func(v *spec.View, _ *spec.Service) {
+		v.Endpoints = append(v.Endpoints, ep("t8", "", "aaa", "n2", spec.EndpointActive, "10.0.1.18", "fd00:1::18"),
+			ep("t9", "gone", "aaa", "n2", spec.EndpointActive, "10.0.1.19", "fd00:1::19"))
+	})
+	rule("a service in mode dnsrr holds no address, and hides no later service", func(v *spec.View, web *spec.Service) {
+		web.Spec.EndpointMode, web.VIPs[0].Addrs = spec.EndpointModeDNSRR, ips("10.0.1.3", "10.0.1.14")
+	})
+	rule("if all replicas drain, none takes connections", func(v *spec.View, _ *spec.Service) { v.Endpoints[3].State = spec.EndpointDraining })
 	rule("an endpoint of another network is no backend", func(v *spec.View, _ *spec.Service) { v.Endpoints[4].Addrs = ips("10.0.2.14", "10.0.1.99") })
 	rule("round robin is the default policy", func(_ *spec.View, web *spec.Service) { web.Spec.Balance.Mode = spec.BalanceTurn })
 	rule("mode and affinity are the policy", func(_ *spec.View, web *spec.Service) {
@@ -195,6 +203,8 @@ func TestDiffRules(t *testing.T) {
 		golden.Check(name, b.String())
 	}
 	rule("nothing is done to what is as wanted", true, func(_, _ *vip.Network) {})
+	ops, _ := vip.Diff(vip.Desired(twoServices()), vip.State{}, time.Time{})
+	golden.Check("each network gets its operation", fmt.Sprint(ops))
 	rule("an absent namespace takes one operation", true, func(_, have *vip.Network) { have.Absent = true })
 	rule("so does one that wasn't observed", true, func(_, have *vip.Network) { have.ID = "a" })
 	rule("a fresh namespace is built at once", true, func(_, have *vip.Network) { have.Fault, have.Servers = "no table", nil })
