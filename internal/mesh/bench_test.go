@@ -193,7 +193,7 @@ func (b *bench) sentNote(h header, packet []byte, to Place, place string) {
 	case len(packet) > 400:
 		b.note("probe %d at %s with %d", h.to, place, len(packet))
 	case n.flags&isAnswer != 0:
-		b.note("reply to %d at %s %v %v, seen at %s", h.to, place, (n.flags &^ isAnswer).names(), n.addrs, n.seen)
+		b.note("reply %d to %d at %s %v %v, seen at %s", n.id, h.to, place, (n.flags &^ isAnswer).names(), n.addrs, n.seen)
 	default:
 		b.note("ping %d at %s %v %v", h.to, place, n.flags.names(), n.addrs)
 	}

@@ -77,12 +77,17 @@ func TestRulesOfSearch(t *testing.T) {
 	benches(t, func(fresh func(...Node) *bench) {
 		fresh(node(2)).talk(2, 100, 0, 500*ms).check("a search begins with short pauses").
 			talk(2, 100, 0, 40*sec).check("they grow to 1 s, and to 2 s after 30 rounds").
-			do(nodes(with(node(2), "203.0.113.9:2377"))).talk(2, 100, 0, sec).check("new endpoints start it again")
+			do(own("10.0.0.1/8")).talk(2, 100, 0, sec).check("a new own address starts it again").
+			do(nodes(with(node(2), "203.0.113.9:2377"))).talk(2, 100, 0, sec).check("so do new endpoints")
 		direct(fresh(node(2))).silent(2, at(2)).talk(2, 100, 0, 36*sec).check("a lost way is sought each second for 30 s", "ping")
 		lan := with(node(2), "203.0.113.2:2377", "192.168.1.2:2377")
 		fresh(lan).answers(2, at(2), wide).talk(2, 100, 100, 95*sec).check("a direct way seeks a LAN every 45 s", "192.168.1.2").
 			answers(2, addr("192.168.1.2:2377"), end{flags: noNAT, seen: inside, rtt: ms}).talk(2, 100, 100, 45*sec).check("which replaces it after three answers", "192.168.1.2").
 			talk(2, 100, 100, 50*sec).check("on a LAN the search ends", "@2")
+		fresh(lan).answers(2, at(2), wide).talk(2, 100, 100, sec).run(25*sec).forget().talk(2, 100, 100, 4*sec).check("a pair that wakes on a direct way seeks only if it stays busy", "192.168.1.2")
+		relayed(fresh(node(2), relayNode(3))).run(25*sec).forget().talk(2, 100, 100, 300*ms).check("one that wakes on a relay seeks at once", "@2")
+		direct(fresh(node(2))).do(nodes(with(node(2)))).silent(2, at(2)).talk(2, 100, 0, 3*sec).check("a failed way is tried even if it is no endpoint", "from any")
+		fresh(with(node(2)), relayNode(3), relayNode(4)).answers(3, at(3), wide).answers(4, at(3), end{via: 3}).run(2*sec).forget().talk(2, 100, 0, 100*ms).check("a home behind a relay passes no call on", "ping 2")
 		for _, x := range []end{{seen: inside}, {flags: noNAT}} {
 			fresh(lan).answers(2, addr("192.168.1.2:2377"), x).talk(2, 100, 100, sec).check(fmt.Sprintf("a way with a NAT at one end is no LAN: %v", x.flags.names()), "-")
 		}
@@ -90,6 +95,8 @@ func TestRulesOfSearch(t *testing.T) {
 		two := with(node(2), "203.0.113.2:2377", "203.0.113.22:2377")
 		fresh(two).answers(2, at(2), end{rtt: 90 * ms}).answers(2, at(22), end{rtt: 100 * ms}).talk(2, 100, 100, 2*sec).check("a slower way is only tried").
 			silent(2, at(2)).talk(2, 100, 0, 3*sec).check("and taken when the current one fails")
+		fresh(two).answers(2, at(2), end{}).send(2, data(100)).run(sec).silent(2, at(2)).answers(2, at(22), end{}).forget().talk(2, 100, 0, 3*sec).check("packets that have waited aren't sent again then", "carry")
+		direct(fresh(node(2))).hear(2, 0, from(at(2)), note{flags: inUse | isWide}).silent(2, at(2)).talk(2, 100, 100, 3*sec).check("data from the other end doesn't save a way by UDP", "changed")
 		odd := with(node(2), "192.168.1.1:2377", "192.168.1.1:9", "10.0.0.2:2377", "203.0.113.2:0", "127.0.0.1:2377", "240.85.0.2:2377", "[fd00::2]:2377", "203.0.113.2:2377")
 		fresh(odd).talk(2, 100, 0, 100*ms).check("this node's own address and impossible ones aren't tried")
 		fresh(odd).do(own("198.51.100.1/24")).talk(2, 100, 0, 100*ms).check("a public machine tries no private address of its IP version")
@@ -111,18 +118,27 @@ func TestRulesOfSearch(t *testing.T) {
 func TestRulesOfNotes(t *testing.T) {
 	benches(t, func(fresh func(...Node) *bench) {
 		other := Place{Addr: at(22), Local: netip.MustParseAddr("192.168.1.9")}
-		fresh(node(2)).hear(2, 0, other, note{seen: addr("192.168.1.9:2377")}).check("a ping is answered from the address that it came to, and its way tried").
+		fresh(node(2)).hear(2, 0, other, note{id: 7, seen: addr("192.168.1.9:2377")}).check("a ping is answered from the address that it came to, and its way tried").
 			run(40*ms).hear(2, 0, other, note{}).run(10*ms).hear(2, 0, other, note{}).check("at most every 50 ms")
 		other.Addr = at(2)
 		direct(fresh(node(2))).hear(2, 0, other, note{flags: isWide | inUse}).run(300*ms).send(2, data(100)).check("a way that works keeps its source address").
 			hear(2, 0, from(at(2)), note{flags: inUse}).send(2, data(100)).check("it has a header if the other end's packets don't fit")
+		direct(fresh(node(2))).silent(2, at(2)).talk(2, 100, 0, 500*ms).hear(2, 0, other, note{flags: isWide}).send(2, data(100)).check("one with a miss takes the new one", "bare")
+		direct(fresh(node(2))).do(own("192.168.1.1/24", "10.0.0.1/8")).hear(2, 0, from(at(2)), note{flags: isWide | inUse}).run(0).check("a ping doesn't end a doubt", "ping")
+		b := relayed(fresh(node(2), relayNode(3)))
+		b.receive(header{kindNote | byTCP, 2, 1, 3}, theirs.Seal(nil, nil, note{}.encode(0), direction(2, 1)), from(at(3))).check("a relay says if it has a link on its other side", "-").
+			hear(2, 3, from(at(3)), note{}).check("or has none", "-").
+			hear(2, 3, Place{Link: &benchLink{b, "link"}}, note{}).check("a link on this side counts, too", "-")
 		direct(fresh(node(2))).hear(2, 0, from(at(22)), note{}).run(300*ms).check("a ping from a new place doesn't doubt the current way").
 			answers(2, at(22), wide).hear(2, 0, from(at(22)), note{flags: inUse}).run(300*ms).check("unless the other end has moved there").
 			hear(2, 0, from(at(22)), note{flags: inUse}).run(100*ms).check("which counts once").
 			hear(2, 0, from(at(2)), note{flags: inUse | isWide}).run(300*ms).check("its return to the current way needs no ping").
 			hear(2, 0, from(at(22)), note{flags: inUse}).check("a move to another working way does")
-		b := fresh(node(2)).talk(2, 100, 0, 100*ms).forget()
+		b = fresh(node(2)).talk(2, 100, 0, 100*ms).forget()
 		id := b.last.id
+		if b.last.seen != at(2) {
+			t.Errorf("a ping to %s says that it is for %s", at(2), b.last.seen)
+		}
 		b.hear(2, 0, from(at(2)), note{flags: isAnswer, id: id + 1}).check("an answer needs the ID of a ping").
 			hear(2, 0, from(at(22)), note{flags: isAnswer, id: id}).hear(2, 0, from(at(22)), note{flags: isAnswer, id: id}).check("from another place it only has that tried").
 			run(4800*ms).forget().hear(2, 0, from(at(2)), note{flags: isAnswer, id: id}).check("a late one counts").
@@ -141,11 +157,14 @@ func TestRulesOfNotes(t *testing.T) {
 		home().do(own("198.51.100.1/24")).hear(2, 3, from(at(3)), call).check("a public machine has no NAT to open", "knock")
 		relayed(fresh(node(2), relayNode(3))).talk(2, 100, 100, 4*sec).hear(2, 3, from(at(3)), call).talk(2, 100, 100, 500*ms).check("the pings follow in time, also late in a search", "@22")
 
-		direct(fresh(node(2))).hear(2, 0, from(at(2)), note{flags: hasData}).hear(2, 0, from(at(2)), note{flags: isStuck}).check("data without a session starts one handshake", "greet").
+		direct(fresh(node(2))).hear(2, 0, from(at(2)), note{flags: hasData}).check("data without a session starts a handshake", "greet").
+			hear(2, 0, from(at(2)), note{flags: isStuck}).check("one in a second", "greet").
 			run(2*sec).hear(2, 0, from(at(2)), note{flags: hasData}).check("and no second", "greet").
 			hear(2, 0, from(at(2)), note{flags: isStuck}).check("unless the other end is stuck", "greet")
 
 		direct(fresh(node(2))).answers(2, at(2), end{flags: isWide}).talk(2, 100, 0, 4*sec).send(2, data(100)).check("data that never arrives gets a header")
+		direct(fresh(node(2))).talk(2, 100, 100, 3*sec).run(4*sec).answers(2, at(2), end{flags: isWide}).forget().talk(2, 100, 0, 4*sec).check("after a pause, that takes as long again", "changed")
+		direct(fresh(node(2))).run(3*sec).forget().receive(header{}, data(100), from(at(2))).hear(2, 0, from(at(2)), note{}).check("data that has just arrived counts", "reply")
 		direct(fresh(node(2))).answers(2, at(2), end{flags: isWide}).talk(2, 0, 100, 10*sec).check("but not if none is sent", "changed")
 		direct(fresh(node(2))).answers(2, at(2), end{}).talk(2, 100, 0, 5*sec).answers(2, at(2), wide).talk(2, 100, 100, 3*sec).check("nor if it has one anyway", "changed")
 		direct(fresh(node(2))).talk(2, 100, 100, 3*sec).answers(2, at(2), end{flags: isWide}).talk(2, 100, 0, 500*ms).answers(2, at(2), wide).talk(2, 100, 0, 500*ms).
@@ -171,7 +190,8 @@ func TestRulesOfHomes(t *testing.T) {
 		if n := len(fresh(list...).run(20 * sec).e.Status().Ways); n != homesTried {
 			t.Errorf("%d silent relays are tried, want %d", n, homesTried)
 		}
-		fresh(node(2), relayNode(3)).run(sec).talk(2, 100, 0, 3*sec).check("without a home there is no relay", "-")
+		fresh(node(2), relayNode(3)).run(sec).talk(2, 100, 0, 3*sec).check("without a home there is no relay", "-").
+			answers(3, at(3), end{}).talk(2, 100, 0, 2*sec).check("with one, the node doesn't answer", "-")
 
 		seenAt := func(first, second string) *bench {
 			return fresh(node(2), relayNode(3), relayNode(4)).answers(3, at(3), end{seen: addr(first)}).answers(4, at(4), end{seen: addr(second)}).
@@ -179,6 +199,7 @@ func TestRulesOfHomes(t *testing.T) {
 		}
 		seenAt("192.168.1.1:2377", "192.168.1.1:2377").check("homes that see this node's own address find it open", "ping 2 at @3")
 		seenAt("192.168.1.1:2377", "192.168.1.1:9").check("another port hides it", "ping 2 at @3")
+		seenAt("192.168.1.1:9", "192.168.1.1:2377").check("from any home", "-")
 		seenAt("198.51.100.1:9", "198.51.100.1:9").check("one other port for all homes", "ping 2 at @3")
 		seenAt("198.51.100.1:8", "198.51.100.1:9").check("a new port for each", "ping 2 at @3")
 		seenAt("198.51.100.1:2377", "198.51.100.2:2377").check("two addresses are no new ports", "ping 2 at @3")
@@ -216,7 +237,11 @@ func TestRulesOfLinks(t *testing.T) {
 		fresh(many).run(5*sec).check("the third round dials four addresses of a relay, and waits for them", "dial")
 		b := fresh(relayNode(3))
 		b.dial = func(netip.AddrPort) (Link, error) { return nil, errors.New("refused") }
-		b.run(4*sec).check("a failed dial is repeated", "dial")
+		if b.run(4*sec).check("a failed dial is repeated", "dial", "invalid"); len(b.e.pair(3).ways) != 1 {
+			t.Error("a failed dial gives a way")
+		}
+		b = fresh(relayNode(3)).answers(3, at(3), end{}).run(sec).silent(3, at(3)).forget()
+		b.talk(3, 100, 0, 2*sec).check("a way by UDP that fails is dialed once", "dial")
 		b, _ = dialing(false, relayNode(3))
 		b.run(7*sec).check("silent links are closed", "close", "dial")
 		b, _ = dialing(true, relayNode(3))
@@ -228,6 +253,10 @@ func TestRulesOfLinks(t *testing.T) {
 			do(func(e *Engine) { clear(b.ends); e.Closed((*links)[0]) }).check("its own end fails the way at once").
 			run(sec).check("and starts a search", "dial", "link 2").
 			do(nodes()).check("the link of a removed node is closed")
+		b, links = dialing(false, relayNode(3))
+		b.run(sec).forget().do(func(e *Engine) { e.Closed((*links)[0]) }).check("a link that ends before its first answer is forgotten")
+		b, _ = dialing(true, relayNode(3))
+		b.run(3*sec).do(nodes(node(3))).run(25*sec).check("a pair that falls asleep closes its link", "close")
 		b, links = dialing(true, relayNode(3))
 		b.run(3 * sec)
 		clear(b.ends)
@@ -287,7 +316,13 @@ func TestRulesOfPackets(t *testing.T) {
 			return b.receive(header{kindPiece, 2, 7, 2}, whole[:50], at).receive(header{kindPiece, 2, 7, 1<<8 | 2}, whole[50:], at)
 		}
 		pieces(direct(fresh(node(2))), from(at(2))).check("pieces are joined")
-		pieces(direct(fresh(node(2))), from(at(9))).check("but not from a strange place")
+		direct(fresh(node(2))).receive(header{kindPiece, 2, 7, 2}, whole[:50], from(at(9))).receive(header{kindPiece, 2, 7, 1<<8 | 2}, whole[50:], from(at(2))).
+			receive(header{kindPiece, 9, 7, 1}, whole, from(at(2))).check("but none from a strange place or node")
+		fresh(node(2), node(3)).talk(2, 100, 0, 100*ms).hear(2, 0, from(at(22)), note{}).forget().do(func(e *Engine) { e.Traffic(9, 100, 100) }).
+			receive(header{kindCarried, 2, 1, 0}, data(100), from(at(2))).receive(header{kindCarried, 3, 1, 0}, data(100), from(at(3))).
+			check("a place counts only after a note has come from there")
+		relayed(fresh(node(2), relayNode(3))).receive(header{kindPiece, 3, 7, 1}, append(header{kindCarried, 2, 1, 3}.put(new([headerSize]byte)), data(100)...), from(at(3))).
+			check("a relay's pieces are a packet of their sender")
 		direct(fresh(node(2))).run(4*sec).forget().receive(bare, data(sealing), from(at(2))).run(3*sec).check("a received keepalive keeps no pair busy").
 			receive(bare, data(sealing+1), from(at(2))).run(3*sec).check("data does").
 			send(2, data(safeSize/2)).run(sec).check("short bare packets need no measurement", "probe").

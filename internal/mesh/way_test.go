@@ -2,10 +2,13 @@ package mesh
 
 import (
 	"encoding/hex"
+	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/shoalnet/shoal/spec"
 )
 
 func TestAWayFailsAfterThreeMissesIn600ms(t *testing.T) {
@@ -153,5 +156,81 @@ func TestFormatOfNotes(t *testing.T) {
 	head := header{kindCarried, 1, 258, 3}.put(new([headerSize]byte))
 	if _, ok := readHeader(head); ok || hex.EncodeToString(head) != "5302000101020003" {
 		t.Errorf("the header is %x, and a packet without a body: %t", head, ok)
+	}
+}
+
+func TestOnlyValidNumbersAreNodes(t *testing.T) {
+	e := New(Self{Number: 2}, MaxMTU, mute{})
+	e.SetNodes([]Node{{Number: 0}, {Number: 2}, {Number: spec.MaxNodes + 1}, {Number: 1}, {Number: spec.MaxNodes}})
+	for number, want := range map[int]bool{-1: false, 0: false, 1: true, 2: false, spec.MaxNodes: true, spec.MaxNodes + 1: false} {
+		if (e.pair(number) != nil) != want {
+			t.Errorf("%d is another node: %t", number, !want)
+		}
+	}
+}
+
+// TestARemovedPairStaysAsleep: a packet may still have the pair in hand when the list of nodes changes.
+func TestARemovedPairStaysAsleep(t *testing.T) {
+	e := New(benchSelf, MaxMTU, mute{})
+	e.SetNodes([]Node{node(2)})
+	p := e.pair(2)
+	p.current = &way{answered: time.Now()}
+	e.SetNodes(nil)
+	e.mark(p, sent)
+	e.sendHandshake(p, handshakePacket(wgResponse, 1, 2))
+	e.hearNote(p, nil, header{kindNote, 2, 1, 0}, theirs.Seal(nil, nil, note{}.encode(0), direction(2, 1)), from(at(2)))
+	if len(e.awake)+len(p.held)+len(p.ways) > 0 || p.last != nil {
+		t.Errorf("%d pairs are awake; the removed one has %d packets, %d ways, and the last way %v", len(e.awake), len(p.held), len(p.ways), p.last)
+	}
+}
+
+func TestWhichSightingsCount(t *testing.T) {
+	now := time.Now()
+	const before, after, six = "198.51.100.1:1", "198.51.100.1:2", "[2001:db8::1]:1"
+	for _, c := range []struct {
+		name     string
+		was, at  string
+		other    bool // the answer has come by another way than the current
+		failed   bool // the current way
+		want     string
+		doubting bool
+	}{
+		{"a new port", before, after, false, false, "[" + after + "]", true},
+		{"a NAT appears", "192.168.1.1:2377", after, false, false, "[" + after + "]", false},
+		{"IPv6 has its own", before, six, false, false, "[" + before + " " + six + "]", false},
+		{"another way of the same IP version", before, after, true, false, "[" + before + "]", false},
+		{"another way of IPv6", before, six, true, false, "[" + before + " " + six + "]", false},
+		{"another way, while the current has failed", before, after, true, true, "[]", false},
+	} {
+		e := New(benchSelf, MaxMTU, mute{})
+		p := &pair{current: &way{wayKey: wayKey{addr: at(2)}, answered: now, failed: c.failed}, seen: [2]sighting{{addr(c.was), now}}}
+		e.own, e.homes, e.awake[p] = []netip.Prefix{netip.PrefixFrom(inside.Addr(), 24)}, []*pair{p}, struct{}{}
+		w := p.current
+		if c.other {
+			w = &way{}
+		}
+		if e.sighted(p, w, addr(c.at), now); fmt.Sprint(e.sightings(now)) != c.want || p.doubted != c.doubting {
+			t.Errorf("%s: this node is seen at %v, and checks its ways: %t", c.name, e.sightings(now), p.doubted)
+		}
+	}
+}
+
+// TestWhatTheHomesSayOfTheUplink: only the homes beyond the LAN count, and for the MTU only those reached by UDP.
+func TestWhatTheHomesSayOfTheUplink(t *testing.T) {
+	now := time.Now()
+	udp := &way{answered: now, size: sizer{size: 1400, settled: true}}
+	tcp, lan := &way{wayKey: wayKey{link: &benchLink{}}, answered: now}, &way{answered: now, lan: true}
+	for i, c := range []struct {
+		homes []*way
+		flags noteFlags
+		mtu   int
+	}{{[]*way{tcp, lan}, lacksUDP, MaxMTU}, {[]*way{tcp, udp}, 0, 1360}, {[]*way{udp, tcp}, 0, 1360}, {[]*way{lan, udp}, 0, 1360}, {[]*way{lan}, 0, MaxMTU}} {
+		e := New(benchSelf, MaxMTU, mute{})
+		for _, w := range c.homes {
+			e.homes = append(e.homes, &pair{current: w})
+		}
+		if flags, mtu := e.traits(now), e.fittingMTU(now); flags != c.flags || mtu != c.mtu {
+			t.Errorf("case %d: %v and an MTU of %d, want %v and %d", i, flags.names(), mtu, c.flags.names(), c.mtu)
+		}
 	}
 }
