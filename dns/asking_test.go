@@ -5,12 +5,16 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	mdns "github.com/miekg/dns"
+
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 )
 
 const ms, sec = time.Millisecond, time.Second
@@ -38,6 +42,7 @@ func TestRulesOfTheCache(t *testing.T) {
 		fresh(gives("test. 900 NS a."), gives()).ask("a").ask("a").check("without an SOA record it isn't kept")
 		fresh(gives("test. 900 SOA a. b. 1 1 1 1 0")).ask("a").ask("a").check("nor with a TTL of 0")
 		fresh(rcode(mdns.RcodeRefused, authority)).ask("a").ask("a").counts().check("nor is an error")
+		fresh(gives(authority, "test. 900 NS a.")).ask("a").check("other records of a negative answer keep their time")
 		fresh(gives(first, "test. 5 SOA a. b. 1 1 1 1 1", "test. 900 SOA a. b. 1 1 1 1 1")).ask("a").wait(6 * sec).ask("a").check("an SOA record doesn't end a positive answer")
 		fresh(gives(`@ 300 TXT "x"`)).ask("a", ofType(mdns.TypeANY)).ask("a", ofType(mdns.TypeANY)).check("any record answers ANY")
 		fresh(func(c call) {
@@ -160,14 +165,23 @@ func TestRulesOfSeveralResolvers(t *testing.T) {
 		fresh(rcode(mdns.RcodeRefused), noSuchName).ask("a").check("but not its absence")
 		fresh(rcode(mdns.RcodeServerFailure), gives(second)).ask("a").check("one that fails may know better")
 		fresh(closed, rcode(mdns.RcodeRefused), rcode(mdns.RcodeServerFailure)).ask("a").check("without a good answer, the first counts")
+		s := fresh(closed, closed, closed, closed, closed, closed).ask("a").ask("b")
+		s.asker = Asker{Netns: "task", Upstreams: []netip.AddrPort{resolverAt(1)}}
+		s.ask("a").ask("b").forget().counts().check("failed resolvers are listed once, and in order")
+		lost := func(c call) { time.Sleep(1100 * ms); c.conn.Close() }
+		fresh(lost).do(func(s *script) { time.AfterFunc(500*ms, func() { s.becomes(after(300*ms, gives(first))) }) }).ask("a").check("a failed question leaves its repetition time")
+		fresh(mute, mute, gives(second)).ask("a").check("a third resolver waits for both before it")
 		fresh(syscall.EMFILE).ask("a").ask("b").counts().check("a want of sockets is no resolver's fault")
 		fresh(mute, mute, mute).ask("a").ask("b").wait(sec).counts().check("each silent resolver is asked three times in 4.5 s")
-		s := fresh(mute, gives(second))
+		s = fresh(mute, gives(second))
 		for i := range 6 {
 			s.ask(fmt.Sprint("n", i)).wait(ms)
 		}
 		s.check("a silent resolver is waited for half as long each time, down to 50 ms").
 			wait(5 * sec).becomes(after(200*ms, gives(first))).forget().ask("x").ask("y").wait(sec).ask("x").ask("y").ask("z").check("one late answer shows that it is back")
+		fresh(after(2900*ms, gives(first)), rcode(mdns.RcodeRefused)).ask("a").check("an error of the next doesn't end the wait for a resolver that is only slow")
+		fresh(after(350*ms, gives(first)), mute).ask("a").wait(sec).do(func(s *script) { s.asker.Upstreams = []netip.AddrPort{resolverAt(2), resolverAt(1)} }).
+			forget().ask("b").check("a resolver that hasn't had its time isn't silent")
 		fresh(mute, gives(second)).ask("a").wait(5*sec).becomes(mute, rcode(mdns.RcodeRefused)).forget().ask("b").check("an error of the next doesn't wait long for it")
 		fresh(mute, gives(second)).ask("a").wait(5*sec).becomes(mute, closed).forget().ask("b").check("but its answer is waited for if there is no other")
 		fresh(after(900*ms, gives(first)), mute).ask("a").becomes(mute, gives(second)).forget().ask("b").check("a slow resolver is waited for up to 1 s").
@@ -285,4 +299,70 @@ func TestLookupSearchesLikeACLibrary(t *testing.T) {
 		s.note("%v", err)
 		s.check("so does a failed dial")
 	})
+}
+
+// TestAMuteResolverGets16QuestionsIn50ms: that holds once a steady stream was unanswered for 600 ms.
+func TestAMuteResolverGets16QuestionsIn50ms(t *testing.T) {
+	var h health
+	start := time.Now()
+	burst := func(at time.Duration) (sent int) {
+		for range 20 {
+			if !h.sending(start.Add(at)) {
+				sent++
+			}
+		}
+		return sent
+	}
+	for _, c := range []struct {
+		at   time.Duration
+		want int
+	}{{0, 20}, {599 * ms, 20}, {650 * ms, 16}, {699 * ms, 0}, {700 * ms, 16}, {1301 * ms, 20}} {
+		if got := burst(c.at); got != c.want {
+			t.Errorf("at %s it gets %d questions of 20, want %d", c.at, got, c.want)
+		}
+	}
+}
+
+func TestResolvConfIsReadOnceASecond(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "resolv.conf")
+	bubbletest.Run(t, func(t *testing.T) {
+		servers := Upstreams(path)
+		for _, c := range []struct {
+			after      time.Duration
+			text, want string // no text: the file is missing; "dir": it can't be read
+		}{
+			{0, "nameserver 192.0.2.1", "192.0.2.1"}, {999 * ms, "nameserver 192.0.2.2", "192.0.2.1"}, {ms, "nameserver 192.0.2.2", "192.0.2.2"},
+			{sec, "dir", "192.0.2.2"}, {sec, "", "127.0.0.1"}, {sec, "#nameserver 192.0.2.4\nnameserver 192.0.2.3\nsearch a b", "192.0.2.3"},
+		} {
+			err := os.RemoveAll(path)
+			if c.text == "dir" {
+				err = os.Mkdir(path, 0o700)
+			} else if c.text != "" {
+				err = os.WriteFile(path, []byte(c.text), 0o600)
+			}
+			if time.Sleep(c.after); err != nil || fmt.Sprint(servers()) != "["+c.want+":53]" {
+				t.Errorf("%+v: the resolvers are %v; %v", c, servers(), err)
+			}
+		}
+	})
+	if got := fmt.Sprint(SearchDomains(path), SearchDomains(path+".missing")); got != "[a b] []" {
+		t.Errorf("the search domains of the file and of a missing one are %s", got)
+	}
+}
+
+func TestTheLogSaysWhyNoResolverAnswered(t *testing.T) {
+	_, err := worst([]try{{err: syscall.ECONNREFUSED}, {key: serverKey{addr: resolverAt(2)}, asked: time.Now()}, {}})
+	if want := "connection refused\nresolver 192.0.2.2:53: no answer"; fmt.Sprint(err) != want {
+		t.Errorf("got %q, want %q", err, want)
+	}
+}
+
+func TestWhatIsKnownOfResolversIsBounded(t *testing.T) {
+	s := serverOf(t, sample())
+	for i := range 10000 {
+		s.forward.heard(serverKey{netns: fmt.Sprint(i)}, ms)
+	}
+	if n := len(s.forward.health); n > 4097 {
+		t.Errorf("%d resolvers of tasks are remembered", n)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -101,6 +102,9 @@ func TestRulesOfTCP(t *testing.T) {
 			send(framed(question("web.", func(m *mdns.Msg) { m.Question = nil })), framed(question("web.", func(m *mdns.Msg) { m.SetEdns0(512, false).IsEdns0().SetVersion(1) })))
 		})
 		rule("what is no question ends it, after the open answers", after(200*ms, gives(first)), func(_ *tcpTask, send func(...[]byte)) { send(outside, []byte{0, 1, 0}, web) })
+		rule("a long answer has its length in two bytes", gives(`@ 9 TXT "`+strings.Repeat("x", 200)+`"`), func(_ *tcpTask, send func(...[]byte)) {
+			send(framed(question("a", ofType(mdns.TypeTXT))))
+		})
 		rule("half a question gets no answer", mute, func(_ *tcpTask, send func(...[]byte)) { send(web[:len(web)-1]) })
 		rule("at the server's end, a connection ends at its next pause", mute, func(t *tcpTask, send func(...[]byte)) {
 			t.wait(sec)
@@ -182,5 +186,29 @@ func TestTheLongestIdleConnectionMakesRoom(t *testing.T) {
 	}
 	if add() || len(closed()) != 2 {
 		t.Error("a connection is accepted, or another closed, while all are at work")
+	}
+}
+
+// TestServeClosesItsSockets: at its end, if its UDP socket fails, and if that is none.
+func TestServeClosesItsSockets(t *testing.T) {
+	s := serverOf(t, sample())
+	for _, how := range []string{"ends", "fails", "is none"} {
+		pc, ln := sockets(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		given, done := pc, make(chan error, 1)
+		if how == "is none" {
+			given = struct{ net.PacketConn }{pc}
+		}
+		go func() { done <- s.Serve(ctx, func() *Asker { return both }, given, ln) }()
+		if how != "is none" {
+			ask(t, pc.LocalAddr().String(), "udp", "web", mdns.TypeA)
+			map[string]func(){"ends": cancel, "fails": func() { pc.Close() }}[how]()
+		}
+		if err := <-done; (err == nil) != (how == "ends") {
+			t.Errorf("%s: Serve returns %v", how, err)
+		}
+		if cancel(); pc.Close() == nil || ln.Close() == nil {
+			t.Errorf("%s: a socket is left open", how)
+		}
 	}
 }

@@ -130,6 +130,10 @@ func TestRulesOfNames(t *testing.T) {
 	v.service("a.1", "app", "10.0.0.4")
 	v.task("x.n1", "n2", "10.0.0.5")
 	rule("a network with an answer comes before one without, and names may have dots", "db db.app db.back a.n1 a.n1.app a.1 x.n1.n2.app x.n1.n1.app")
+	v.service("a", "app", "10.0.0.2")
+	v.service("gateway", "app", "10.0.0.3")
+	v.task("a.1.x", "n1", "10.0.0.11")
+	rule("a name may have one letter, or be that of the gateway", "a.1 a.9 a.n2 axn1.app gateway.app.shoal gateway.back.shoal _1._tcp.a/SRV _._tcp.a/SRV x1._tcp.a/SRV members.a.1")
 
 	v.service("web", "app", "10.0.0.2", "www")
 	v.service("web.2", "back", "10.1.0.2")

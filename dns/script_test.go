@@ -176,6 +176,9 @@ func (s *script) dial(_ context.Context, netns, network string, to netip.AddrPor
 			return
 		}
 		// The tests' names are long, so a random case is never the one that was typed.
+		if q := c.Question[0]; q.Qtype != mdns.TypeA || q.Qclass != mdns.ClassINET {
+			who += " for " + mdns.ClassToString[q.Qclass] + " " + mdns.TypeToString[q.Qtype]
+		}
 		s.note("%s: %s%s", who, flagsOf(c.Msg), map[bool]string{true: " as typed"}[strings.HasSuffix(c.Question[0].Name, longDomain)])
 		p.(func(call))(c)
 		_, _ = io.Copy(io.Discard, server)
@@ -264,7 +267,13 @@ func (s *script) counts() *script {
 		s.t.Error(err)
 	}
 	for _, f := range families {
+		if f.GetHelp() == "" {
+			s.t.Errorf("%s has no help", f.GetName())
+		}
 		for _, m := range f.Metric {
+			if b := m.GetHistogram().GetBucket(); b != nil && b[0].GetUpperBound() > 0.0001 {
+				s.t.Errorf("%s can't tell an answer from memory from a slow one", f.GetName())
+			}
 			var labels []string
 			for _, l := range m.Label {
 				labels = append(labels, l.GetValue())

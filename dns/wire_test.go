@@ -128,6 +128,13 @@ func TestQuickKnowsWhatItAnswers(t *testing.T) {
 			t.Errorf("the name %q is answered quickly: %t", name, !want)
 		}
 	}
+	var counted tally
+	for _, qtype := range []uint16{mdns.TypeA, mdns.TypeAAAA, mdns.TypeAAAA} {
+		counted.add(packed(question("az09-_.x.", ofType(qtype))))
+	}
+	if counted != (tally{1, 2}) {
+		t.Errorf("one question for A and two for AAAA count as %v", counted)
+	}
 	if negative := packed(question(long+".", ofType(mdns.TypeAAAA), edns(false))); !quick(negative) {
 		t.Error("a long name with EDNS isn't answered quickly")
 	}
