@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -268,9 +269,10 @@ func TestLookupSearchesLikeACLibrary(t *testing.T) {
 		s := fresh(nil)
 		lookup := func(name string, search ...string) *script {
 			var asked []string
+			var served sync.WaitGroup
 			addrs, err := Lookup(context.Background(), name, search, func(context.Context) (net.Conn, error) {
 				client, server := net.Pipe()
-				s.wg.Go(func() {
+				served.Go(func() {
 					for conn := (mdns.Conn{Conn: server}); ; {
 						m, err := conn.ReadMsg()
 						if err != nil {
@@ -288,6 +290,7 @@ func TestLookupSearchesLikeACLibrary(t *testing.T) {
 				})
 				return client, nil
 			})
+			served.Wait()
 			s.note("%v, %v, after %v", addrs, err, asked)
 			return s
 		}
