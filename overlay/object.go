@@ -575,7 +575,8 @@ func broken(b bool) string {
 // once, separated by spaces.
 func Join[T cmp.Ordered](in []T) string {
 	out := slices.Compact(slices.Sorted(slices.Values(in)))
-	return strings.Trim(fmt.Sprint(out), "[]")
+	text := fmt.Sprint(out)
+	return text[1 : len(text)-1] // an IPv6 address with a port has brackets of its own
 }
 
 // split is the inverse of Join.
