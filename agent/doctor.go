@@ -65,7 +65,7 @@ func (m *member) checks() []doctor.Check {
 		ownnet.Check(cfg.examiner()),
 		checks.Conntrack(cfg.Tracer),
 		checks.BalancerTable(cfg.VIP),
-		checks.Tasks(cfg.Runtime.Faults),
+		checks.Tasks{Faults: cfg.Runtime.Faults, Down: m.tasks.Down, Unheard: m.reports.Unheard}.Check,
 		checks.Docker(cfg.DockerFindings),
 		checks.Firewall{
 			DropRules: cfg.DropRules, Blocked: cfg.Blocked, Tracer: cfg.Tracer, EncryptionPort: cfg.EncryptionPort,

@@ -189,6 +189,7 @@ func (m *member) buildTasks(id identity.Identity) {
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup,
 		AwaitRequests: m.open.Wait, Checkpoint: m.cache.Save, Farthest: m.g.Distances().Farthest,
 		FrozenDir:      filepath.Join(m.cfg.DataDir, "frozen"),
+		ConfigDir:      filepath.Join(m.cfg.DataDir, "configs"),
 		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Leases: m.writers, Journal: m.journal, Log: m.log,
 	})
 	m.groups = groups.New(groups.Config{

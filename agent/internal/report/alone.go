@@ -14,7 +14,7 @@ func (r *Reporter) Alone(t spec.Task, end spec.TaskStatus) (delay time.Duration,
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a := r.cfg.Assignment()
-	if t.Service == "" || a == nil || time.Since(r.answered) < assignment.AloneAfter+a.ReportEvery()-assignment.ReportInterval || r.acked[t.ID].State.Ended() {
+	if t.Service == "" || a == nil || !r.deserted() || r.acked[t.ID].State.Ended() {
 		return 0, false
 	}
 	s := a.AllServices().Get(t.Service)
@@ -24,6 +24,19 @@ func (r *Reporter) Alone(t spec.Task, end spec.TaskStatus) (delay time.Duration,
 	sp := s.Spec
 	return sp.RestartWaitAfter(end.State, t.Attempt+1),
 		sp.Restarts(end.State) && (sp.RestartMax == 0 || t.Attempt < sp.RestartMax)
+}
+
+// deserted reports whether no manager has answered for so long that the node acts without them. r.mu is held.
+func (r *Reporter) deserted() bool {
+	return time.Since(r.answered) >= assignment.AloneAfter+r.cfg.Assignment().ReportEvery()-assignment.ReportInterval
+}
+
+// Unheard reports whether the managers don't get this node's reports: none has answered since the node started, or
+// for several seconds.
+func (r *Reporter) Unheard() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.answered.Equal(r.began) || r.deserted()
 }
 
 // Answered notes that a manager has answered.

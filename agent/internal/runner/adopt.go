@@ -46,6 +46,7 @@ func (m *Tasks) Run(ctx context.Context, self string, assigned func() (a *assign
 	if a, fresh := assigned(); a != nil {
 		m.Assign(self, a.Tasks, fresh)
 	}
+	m.pruneBlobs()
 	m.node.Publish()
 	for {
 		select {

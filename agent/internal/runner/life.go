@@ -57,6 +57,7 @@ func (r *runner) run(ctx context.Context, found *runtime.Status) {
 	r.mu.Lock()
 	delete(r.runners, r.id)
 	r.mu.Unlock()
+	r.pruneBlobs()
 	r.node.Publish()
 }
 
@@ -67,10 +68,10 @@ var errNotStarted = errors.New("the program was not started")
 // of this run, or nil. An error means that the task could not be run, or is to be started again.
 func (r *runner) live(ctx context.Context, found *runtime.Status) error {
 	r.mu.Lock()
-	t := r.task
+	t, known := r.task, r.endIsKnown()
 	r.mu.Unlock()
-	switch s := t.Status.State; {
-	case found == nil && s.Ended() && s != spec.TaskLost && t.Status.Run == t.Run:
+	switch {
+	case found == nil && known:
 		// It has run, and the runtime has lost it with its sandbox: the machine
 		// was started anew before the release was told.
 		r.set(func() { r.status = t.Status })

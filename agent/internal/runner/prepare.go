@@ -111,19 +111,16 @@ func (r *runner) create(ctx context.Context, t *spec.Task, shared *runner) (runt
 // ErrNotGiven means that the managers refuse to give this node a secret or config.
 var ErrNotGiven = errors.New("not assigned to this node")
 
-// files are the contents of a task's secrets and configs. It waits for a manager to
-// answer, as long as the task is wanted.
+// files are the contents of a task's secrets and configs. If the node lacks one, it waits for a
+// manager to answer, as long as the task is wanted.
 func (r *runner) files(ctx context.Context, t spec.Task) ([][]byte, error) {
-	var ids []string
-	for _, ref := range append(slices.Clone(t.Spec.Secrets), t.Spec.Configs...) {
-		ids = append(ids, ref.ID)
-	}
+	ids := blobIDs(t.Spec)
 	if len(ids) == 0 {
 		return nil, nil
 	}
 	said := false
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
-		blobs, err := r.node.Blobs(ctx, ids)
+		blobs, err := r.blobsOf(ctx, ids)
 		if err == nil {
 			c, err := r.node.TemplateContext(t)
 			if err != nil && slices.ContainsFunc(blobs, func(b spec.Blob) bool { return b.Templating != "" }) {

@@ -29,11 +29,11 @@ const alonePoll = 500 * time.Millisecond
 // It returns true when the task has to be made anew: nobody else would have it replaced.
 func (r *runner) rest(ctx context.Context) bool {
 	r.mu.Lock()
-	task, end, fell := r.task, r.status, r.fell
+	// The release of a single writer may still reach the managers, who would then start its replacement.
+	restartable := r.task.Service != "" && !r.task.Spec.SingleWriter && r.endedUnasked()
 	r.mu.Unlock()
 	var look <-chan time.Time
-	// The release of a single writer may still reach the managers, who would then start its replacement.
-	if fell && task.Service != "" && !task.Spec.SingleWriter {
+	if restartable {
 		t := time.NewTicker(alonePoll)
 		defer t.Stop()
 		look = t.C
@@ -47,19 +47,46 @@ func (r *runner) rest(ctx context.Context) bool {
 			return false
 		case <-r.wake:
 		case <-look:
-			delay, ok := r.node.Alone(task, end)
-			if r.unwanted() != "" || !ok {
-				continue
-			}
-			r.log.Warn("no manager responds; restarting a replica on this node", "task", task.Name)
-			if r.anew(ctx, noCause, delay) {
+			if r.restartAlone(ctx) {
 				return true
 			}
-			// It is over, and what was said of its addresses is to be said again.
-			look = nil
-			r.release(ctx)
 		}
 	}
+	return false
+}
+
+// endedUnasked reports whether the task has ended although nobody stopped it: its program exited, was unhealthy,
+// couldn't start, or went down with the machine. Tasks.mu is held.
+func (r *runner) endedUnasked() bool {
+	return r.status.State == spec.TaskFailed || r.status.State == spec.TaskComplete
+}
+
+// endIsKnown reports whether the assignment shows that the managers know of the task's end. Tasks.mu is held.
+func (r *runner) endIsKnown() bool {
+	s := r.task.Status
+	return s.State.Ended() && s.State != spec.TaskLost && s.Run == r.task.Run
+}
+
+// restartAlone prepares the next run of a replica that has ended, if no manager can replace it. It reports whether
+// the replica is to start now.
+func (r *runner) restartAlone(ctx context.Context) bool {
+	r.mu.Lock()
+	task, end, known := r.task, r.status, r.endIsKnown()
+	why := end.Cause
+	if r.fell {
+		why = noCause
+	}
+	r.mu.Unlock()
+	delay, ok := r.node.Alone(task, end)
+	if !ok || known || r.unwanted() != "" {
+		return false
+	}
+	r.log.Warn("no manager responds; restarting a replica on this node", "task", task.Name)
+	if r.anew(ctx, why, delay) {
+		return true
+	}
+	r.release(ctx) // anew has withdrawn the release of its addresses
+	r.waitWanted(ctx, delay)
 	return false
 }
 

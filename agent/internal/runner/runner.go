@@ -38,7 +38,7 @@ type runner struct {
 	fit        fitness
 	backend    backendState  // of an attached container
 	heard      bool          // who ran it in the foreground knows of its end, or is gone
-	fell       bool          // its program ended by itself, while this agent ran
+	fell       bool          // its program ended by itself
 	pause      time.Duration // before it was last started again
 	pausing    sync.Mutex    // held by who freezes it, or has it go on, and by health checks
 	endCheck   func()        // ends a health check; nil: there was none yet

@@ -98,6 +98,21 @@ func (m *Tasks) Statuses() map[string]spec.TaskStatus {
 	return out
 }
 
+// Down returns the status of each task that should run and doesn't, by name. It leaves out tasks that have completed,
+// and ends that the managers know of.
+func (m *Tasks) Down() map[string]spec.TaskStatus {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	out := map[string]spec.TaskStatus{}
+	for _, r := range m.runners {
+		wanted := !r.forgoten && r.task.Desired == spec.DesiredRunning
+		if s := r.status.State; wanted && (s == spec.TaskPreparing || s == spec.TaskFailed && !r.endIsKnown()) {
+			out[r.task.Name] = r.status
+		}
+	}
+	return out
+}
+
 // Find returns the task of a runner, by ID.
 func (m *Tasks) Find(id string) (spec.Task, spec.TaskStatus, bool) {
 	m.mu.Lock()

@@ -91,7 +91,7 @@ func (r *runner) ended(st runtime.Status) {
 	if r.unwanted() != "" {
 		s, why = spec.TaskShutdown, noCause
 	}
-	r.set(func() { r.status.ExitCode, r.status.PID = st.ExitCode, 0 })
+	r.set(func() { r.status.ExitCode, r.status.PID, r.fell = st.ExitCode, 0, true })
 	r.state(s, why)
 }
 

@@ -106,6 +106,9 @@ type Config struct {
 	// FrozenDir has a file for each task that Freeze has frozen, so that the next agent thaws it.
 	FrozenDir string
 
+	// ConfigDir keeps the configs of the node's tasks, for a start without a manager. It may be empty.
+	ConfigDir string
+
 	Leases Leases // needed only for single writers
 
 	Journal *journal.Journal // may be nil
@@ -118,6 +121,8 @@ type Tasks struct {
 	node Node
 	log  *slog.Logger
 	rt   runtime.Runtime
+
+	blobs *blobStore
 
 	began   time.Time
 	ctx     context.Context    // of the tasks' sockets for Docker's API
@@ -136,7 +141,8 @@ type Tasks struct {
 
 // New returns a node's tasks. Call Begin before any other method.
 func New(cfg Config) *Tasks {
-	return &Tasks{cfg: cfg, log: cfg.Log, rt: cfg.Runtime, runners: map[string]*runner{}, leased: map[string]bool{}}
+	return &Tasks{cfg: cfg, log: cfg.Log, rt: cfg.Runtime, runners: map[string]*runner{}, leased: map[string]bool{},
+		blobs: &blobStore{dir: cfg.ConfigDir, held: map[string]spec.Blob{}}}
 }
 
 // Begin connects the tasks to their node. Their runners and servers end with ctx.

@@ -212,9 +212,11 @@ func (b *bench) SettledFor(ctx context.Context, _ spec.Task) error { return b.Se
 
 func (b *bench) Blobs(_ context.Context, ids []string) (out []spec.Blob, err error) {
 	for _, id := range ids {
-		out = append(out, spec.Blob{ID: id, Data: []byte(id)})
+		out = append(out, spec.Blob{ID: id, Kind: spec.BlobKind(strings.TrimRight(id, "0123456789")), Data: []byte(id)})
 	}
-	return out, nil
+	b.bmu.Lock()
+	defer b.bmu.Unlock()
+	return out, b.fails["blobs"]
 }
 
 func (b *bench) TemplateContext(t spec.Task) (spec.TemplateContext, error) {

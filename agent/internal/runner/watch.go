@@ -35,7 +35,6 @@ func (r *runner) watch(ctx context.Context, look func(context.Context)) error {
 			if r.programEnded(st, again); again {
 				return errAgain
 			}
-			r.set(func() { r.fell = true })
 			r.ended(st)
 			return nil
 		}
