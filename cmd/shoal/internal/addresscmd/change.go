@@ -1,6 +1,7 @@
 package addresscmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -101,7 +102,7 @@ move together. The command returns when a node holds it.`,
 				return nil
 			}
 			if _, err := c.API().AwaitAddress(cmd.Context(), made.GetId(), ""); err != nil {
-				return fmt.Errorf("%s\nThe address was created, and a node takes it as soon as one can. "+
+				return cli.Pending("%s\nThe address was created, and a node takes it as soon as one can. "+
 					"'shoal address rm %s' removes it", client.Message(err), made.GetName())
 			}
 			return nil
@@ -128,7 +129,7 @@ func update(c *cli.Env) *cobra.Command {
 				return s.apply(cmd, a)
 			})
 			if err == nil && !s.detach {
-				_, err = c.API().AwaitAddress(cmd.Context(), id, "")
+				err = awaitHolder(cmd.Context(), c, id, "")
 			}
 			if err == nil {
 				converge.WarnOfDoors(cmd.Context(), c)
@@ -181,7 +182,7 @@ connection is lost. The command prints the new holder.`,
 			}
 			req := &shoalv1.MoveAddressRequest{Ref: a.GetId(), Node: nodes[0].GetId()}
 			if _, err = c.Control().MoveAddress(ctx, connect.NewRequest(req)); err == nil && !detach {
-				_, err = c.API().AwaitAddress(ctx, a.GetId(), name)
+				err = awaitHolder(ctx, c, a.GetId(), name)
 			}
 			if err == nil {
 				fmt.Fprintln(c.Out, name)
@@ -191,6 +192,14 @@ connection is lost. The command prints the new holder.`,
 	}
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "don't wait until the node holds the address")
 	return cmd
+}
+
+// awaitHolder waits until the nodes follow a change of an address that the managers have stored.
+func awaitHolder(ctx context.Context, c *cli.Env, id, node string) error {
+	if _, err := c.API().AwaitAddress(ctx, id, node); err != nil {
+		return cli.PendingError{Err: err}
+	}
+	return nil
 }
 
 func whyNoStandby(a *shoalv1.Address) string {

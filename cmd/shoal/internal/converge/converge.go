@@ -35,7 +35,7 @@ func Canary(ctx context.Context, c *cli.Env, s *shoalv1.Service, verdict, quiet 
 	})
 }
 
-// follow shows the progress of a wait.
+// follow shows the progress of a wait. The managers have stored the change by then, so any error says that it is pending.
 func follow(ctx context.Context, c *cli.Env, s *shoalv1.Service, quiet bool,
 	wait func(show func(client.Convergence)) error,
 ) error {
@@ -79,10 +79,11 @@ func follow(ctx context.Context, c *cli.Env, s *shoalv1.Service, quiet bool,
 	if open {
 		fmt.Fprintln(c.Err)
 	}
-	if err == nil {
-		WarnOfNotes(ctx, c, s)
-		WarnOfFindings(ctx, c, s)
-		ServiceRoutes(ctx, c, quiet, s)
+	if err != nil {
+		return cli.PendingError{Err: err}
 	}
-	return err
+	WarnOfNotes(ctx, c, s)
+	WarnOfFindings(ctx, c, s)
+	ServiceRoutes(ctx, c, quiet, s)
+	return nil
 }
