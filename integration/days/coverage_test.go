@@ -83,7 +83,9 @@ func TestFixedSeedsHaveTheMainSteps(t *testing.T) {
 	}
 	for name := range strings.FieldsSeq(`stack.deploy stack.rm svc.scale svc.update svc.rollback svc.promote --canary --image
 		image.load image.tag volume.move volume.export volume.prune node.update node.rm user.update
-		crash sicken poweroff boot restart-agent`) {
+		--route route.renew route.config address.create address.move address.update address.rm --egress --backend
+		net.create --network --ip net.rm net.update net.rotate-keys cluster.update --mode --reserve-cpu volume.import
+		--stable-addresses node.promote crash sicken poweroff boot restart-agent powercut stop-server`) {
 		if !played[name] {
 			t.Errorf("no fixed seed has %s: choose other fixedSeeds", name)
 		}

@@ -25,7 +25,7 @@ const (
 )
 
 // fixedSeeds are the days of TestDays. They are chosen for their many different steps.
-var fixedSeeds = []uint64{57, 110, 364, 411, 492, 787, 861, 932}
+var fixedSeeds = []uint64{148, 9325, 9424, 10134, 12221, 16414, 30973, 39245}
 
 func TestMain(m *testing.M) { os.Exit(world.Main(m.Run, atOnce)) }
 

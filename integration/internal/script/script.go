@@ -120,9 +120,9 @@ func (s *scenario) named(node string) *world.Node {
 func (s *scenario) cluster(args []string) {
 	// By default the probes are so slow that a busy process isn't taken for a dead node.
 	args = append(args, []string{"1", "20"}[len(args)-1:]...)
-	public, timers := &sim.Switch{}, gossip.Tuning{}.SlowProbes(s.number(args[2]))
+	timers := gossip.Tuning{}.SlowProbes(s.number(args[2]))
 	w, err := world.Simulate(s.ctx, s.number(args[0]), s.number(args[1]), func(m *sim.Machine) {
-		m.Switch, m.Gossip, s.machines = public, timers, append(s.machines, m)
+		m.Gossip, s.machines = timers, append(s.machines, m)
 	})
 	s.Check(err)
 	s.world = w

@@ -3,6 +3,7 @@ package world
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,12 +18,14 @@ const userContext = "prod"
 
 // Command is a command line of shoal or docker.
 type Command struct {
-	Args []string
-	Node *Node
-	User string // who types it on a laptop; empty: root on the node
-	Dir  string // empty: the world's
+	Args  []string
+	Node  *Node
+	User  string // who types it on a laptop; empty: root on the node
+	Dir   string // empty: the world's
+	Input string
 	// LoseAnswer cuts root's connection after the agent has carried out the first change.
 	LoseAnswer bool
+	JSONErrors bool // for Result.Change
 }
 
 // Result is the end of a command.
@@ -38,6 +41,15 @@ func (r Result) Err() error {
 		return nil
 	}
 	return fmt.Errorf("exit status %d: %s", r.Code, strings.TrimSpace(r.Stderr))
+}
+
+// Change returns what the error of a command of shoal says of its change: "none", "pending" or "unknown". It returns ""
+// if there is no such error.
+func (r Result) Change() string {
+	var e struct{ Change string }
+	text := strings.TrimSpace(r.Stderr)
+	_ = json.Unmarshal([]byte(text[strings.LastIndex(text, "\n")+1:]), &e)
+	return e.Change
 }
 
 // Env returns the variables with which shoal and docker act as root on a node, or as a user. An empty one must be
@@ -61,6 +73,9 @@ func (w *World) Run(ctx context.Context, c Command) Result {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
 	env := w.Env(c.Node, c.User)
+	if c.JSONErrors {
+		env["SHOAL_ERRORS"] = "json"
+	}
 	if c.LoseAnswer {
 		socket, stop, err := w.LosingSocket(c.Node)
 		if err != nil {
@@ -75,6 +90,9 @@ func (w *World) Run(ctx context.Context, c Command) Result {
 		if value != "" {
 			cmd.Env = append(cmd.Env, name+"="+value)
 		}
+	}
+	if c.Input != "" {
+		cmd.Stdin = strings.NewReader(c.Input)
 	}
 	var stdout, stderr strings.Builder
 	cmd.Dir, cmd.Stdout, cmd.Stderr = cmp.Or(c.Dir, w.Dir), &stdout, &stderr

@@ -4,11 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/testkit/leftover"
 	"github.com/shoalnet/shoal/lab"
 )
@@ -22,7 +28,7 @@ var appProgram = sync.OnceValues(func() ([]byte, error) {
 
 // Lab starts managers with the real kernel and containerd. It needs root. They reach no registry.
 func Lab(ctx context.Context, nodes int) (_ *World, err error) {
-	w := &World{}
+	w := &World{Unsaved: 5 * time.Second}
 	if w.program, err = appProgram(); err != nil {
 		return nil, err
 	}
@@ -39,16 +45,20 @@ func Lab(ctx context.Context, nodes int) (_ *World, err error) {
 		release()
 		return nil, err
 	}
+	outside := &router{netns: strings.TrimSuffix(l.Nodes()[0].Netns, l.Nodes()[0].Name) + "underlay", servers: map[netip.AddrPort]net.Listener{}}
+	w.serve = outside.serve
 	w.close = func() error {
+		outside.close()
 		err := l.Down(context.Background())
 		if err == nil { // else the next run of the end-to-end tests removes it
 			release()
 		}
 		return err
 	}
+	power := &sync.Mutex{}
 	for _, n := range l.Nodes() {
 		w.Nodes = append(w.Nodes, &Node{
-			Machine: labMachine{ctx, l, n}, Name: n.Name, Addr: n.Addr, API: client.New(n.Socket),
+			Machine: labMachine{ctx, l, n, power}, Name: n.Name, Addr: n.Addr, API: client.New(n.Socket),
 			log: filepath.Join(n.Dir, "agent.log"), enter: []string{"nsenter", "--net=/run/netns/" + n.Netns},
 		})
 	}
@@ -59,9 +69,10 @@ func Lab(ctx context.Context, nodes int) (_ *World, err error) {
 }
 
 type labMachine struct {
-	ctx  context.Context
-	lab  *lab.Lab
-	node lab.Node
+	ctx   context.Context
+	lab   *lab.Lab
+	node  lab.Node
+	power *sync.Mutex // a lab is for one goroutine
 }
 
 func (m labMachine) Socket() string       { return m.node.Socket }
@@ -69,4 +80,57 @@ func (m labMachine) DockerSocket() string { return filepath.Join(m.node.Dir, "ru
 func (m labMachine) DataDir() string      { return filepath.Join(m.node.Dir, "data") }
 func (m labMachine) Start() error         { return m.lab.Start(m.ctx, m.node.Name) }
 func (m labMachine) StopAgent() error     { return m.lab.KillAgent(m.node.Name) }
-func (m labMachine) PowerOff() error      { return m.lab.Kill(m.ctx, m.node.Name) }
+
+func (m labMachine) PowerOff() error {
+	m.power.Lock()
+	defer m.power.Unlock()
+	return m.lab.Kill(m.ctx, m.node.Name)
+}
+
+func (m labMachine) Has(addr netip.Addr) (has bool, _ error) {
+	err := nl.Do(m.node.Netns, func() error {
+		all, err := net.InterfaceAddrs()
+		has = slices.ContainsFunc(all, func(a net.Addr) bool { return strings.HasPrefix(a.String(), addr.String()+"/") })
+		return err
+	})
+	return has, err
+}
+
+// router runs servers in the namespace of a lab's switch. They close each connection.
+type router struct {
+	netns   string
+	servers map[netip.AddrPort]net.Listener
+	wg      sync.WaitGroup
+}
+
+func (r *router) serve(at netip.AddrPort, on bool) error {
+	ln := r.servers[at]
+	switch {
+	case on == (ln != nil):
+		return nil
+	case !on:
+		delete(r.servers, at)
+		return ln.Close()
+	}
+	err := nl.Do(r.netns, func() (err error) {
+		ln, err = net.Listen("tcp", at.String())
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	r.servers[at] = ln
+	r.wg.Go(func() {
+		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+			conn.Close()
+		}
+	})
+	return nil
+}
+
+func (r *router) close() {
+	for _, ln := range r.servers {
+		ln.Close()
+	}
+	r.wg.Wait()
+}

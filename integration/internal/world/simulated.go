@@ -29,6 +29,11 @@ func Simulate(ctx context.Context, nodes, managers int, equip ...func(*sim.Machi
 	if w.Dir, err = os.MkdirTemp(memory, "w"); err != nil {
 		return nil, err
 	}
+	public := &sim.Switch{}
+	w.serve = func(at netip.AddrPort, on bool) error {
+		public.Serve(at, on)
+		return nil
+	}
 	var logs []*os.File
 	w.close = func() (err error) {
 		for i, n := range w.Nodes {
@@ -48,7 +53,7 @@ func Simulate(ctx context.Context, nodes, managers int, equip ...func(*sim.Machi
 		if err != nil {
 			return nil, err
 		}
-		m := &sim.Machine{Name: name, Addr: addr, Dir: w.Dir, Registry: w.Registry, Log: slog.New(slog.NewTextHandler(log, nil))}
+		m := &sim.Machine{Name: name, Addr: addr, Dir: w.Dir, Registry: w.Registry, Switch: public, Log: slog.New(slog.NewTextHandler(log, nil))}
 		for _, f := range equip {
 			f(m)
 		}

@@ -14,6 +14,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/shoalnet/shoal/client"
@@ -30,7 +31,10 @@ type World struct {
 	Dir      string // removed by Close
 	Nodes    []*Node
 	Registry *sim.Registry // nil in a lab
+	// Unsaved is the age up to which an agent's knowledge of the cluster can be lost in a power cut.
+	Unsaved time.Duration
 
+	serve   func(at netip.AddrPort, on bool) error
 	program []byte // of package app, for images
 	close   func() error
 }
@@ -43,6 +47,7 @@ type Machine interface {
 	Start() error // switches it on, or starts its agent again
 	StopAgent() error
 	PowerOff() error
+	Has(netip.Addr) (bool, error) // reports whether a floating address is on one of its devices
 }
 
 // Node is a machine with its place in the world.
@@ -62,6 +67,29 @@ func (w *World) Node(name string) *Node {
 		return w.Nodes[i]
 	}
 	return nil
+}
+
+// OnLAN returns an address of the /24 that the machines share. 1 is the address of node1, and 254 that of the router.
+func (w *World) OnLAN(host byte) netip.Addr {
+	a := w.Nodes[0].Addr.As4()
+	a[3] = host
+	return netip.AddrFrom4(a)
+}
+
+// Serve starts or stops a server at a TCP port of the router.
+func (w *World) Serve(port uint16, on bool) error {
+	return w.serve(netip.AddrPortFrom(w.OnLAN(254), port), on)
+}
+
+// PowerCut switches several machines off at once.
+func PowerCut(nodes []*Node) error {
+	errs := make([]error, len(nodes))
+	var wg sync.WaitGroup
+	for i, n := range nodes {
+		wg.Go(func() { errs[i] = n.PowerOff() })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
 }
 
 // Close ends all machines, and removes their files.

@@ -70,7 +70,7 @@ func (p Process) serve(ctx context.Context) error {
 		return err
 	}
 	if p.wait(ctx, time.After(start)) == nil && p.Env["SICK"] != "1" {
-		if err := write(); err != nil {
+		if err := write(); err != nil || p.Env["ONCE"] == "1" {
 			return err
 		}
 		w.tell(ctx, Report{Event: Healthy}) // before any health check can know

@@ -17,6 +17,8 @@ type generator struct {
 	pending []func() // what ends a state that doesn't last, like a canary or a node's absence
 	down    bool     // a node is off
 	drained int
+	floats  bool // the floating address exists
+	lan     bool // and so does the network on the LAN
 }
 
 // Generate returns the day of a seed, with at least the given number of steps. Each day has only a few services and
@@ -24,7 +26,7 @@ type generator struct {
 func Generate(seed uint64, steps int) Day {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), day: Day{Files: map[string]Stack{}}}
 	for _, team := range Teams[:1+g.IntN(len(Teams))] {
-		s := Stack{team, map[string]Service{}}
+		s := Stack{Team: team, Services: map[string]Service{}, Reserves: g.oneIn(2), Routed: g.oneIn(4)}
 		for range 3 - 2*len(g.stacks) {
 			g.addService(s)
 		}
@@ -52,6 +54,15 @@ func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 
 func (g *generator) later(do func()) { g.pending = append(g.pending, do) }
 
+// soon does something now or later, so before or after the end of what has just begun.
+func (g *generator) soon(do func()) {
+	if g.oneIn(2) {
+		do()
+	} else {
+		g.later(do)
+	}
+}
+
 // step adds a line.
 func (g *generator) step(format string, args ...any) {
 	g.day.Steps = append(g.day.Steps, ParseStep(fmt.Sprintf(format, args...)))
@@ -60,6 +71,17 @@ func (g *generator) step(format string, args ...any) {
 // command adds a command of shoal, by root or by the team that owns the object.
 func (g *generator) command(object, format string, args ...any) {
 	g.step("%sshoal %s", pick(g, "", "", "lose-answer ", as(object), as(object)), fmt.Sprintf(format, args...))
+}
+
+// admin adds a command of shoal by root.
+func (g *generator) admin(format string, args ...any) {
+	g.step("%sshoal %s", pick(g, "", "", "", "lose-answer "), fmt.Sprintf(format, args...))
+}
+
+// program returns the last words of a 'svc create' whose replicas report to the witness.
+func program(team string, role Role, env ...string) string {
+	return fmt.Sprintf("--mount=type=bind,source=%s,target=/witness,readonly --restart-delay=100ms --env=ROLE=%s --env=%s %s",
+		WitnessDir, role, strings.Join(slices.Concat(identity, env), " --env="), Image(team))
 }
 
 // serviceCommand adds a command that both shoal and docker have.

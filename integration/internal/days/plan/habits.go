@@ -10,7 +10,8 @@ import (
 var habits = []func(*generator){
 	editStack, editStack, takeDown, scale, scale, update, tune, badRelease, rollBack, canary, loadImage, pruneImages,
 	moveVolume, exportVolume, cleanUp, drain, grant, trespass, look,
-	crash, powerOff, powerOff, replaceNode, restartAgent,
+	job, restore, restore, configure, route, float, backends, joinLAN, keepAddresses, encrypt,
+	crash, powerOff, powerOff, replaceNode, restartAgent, fill, powerCut, powerCut,
 }
 
 func editStack(g *generator) {
@@ -55,16 +56,18 @@ func takeDown(g *generator) {
 	g.later(func() { g.deploy(s) })
 }
 
-func scale(g *generator) {
-	name, s := g.service()
+func scale(g *generator) { g.scale(g.service()) }
+
+func (g *generator) scale(name string, s Service) {
 	g.underQuota(Owner(name), func() {
 		g.serviceCommand("scale", "", fmt.Sprintf("%s=%d", name, pick(g, 0, s.Replicas-1, s.Replicas+1, s.Replicas+1)))
 	})
 	g.later(func() { g.serviceCommand("scale", "", fmt.Sprintf("%s=%d", name, s.Replicas)) })
 }
 
-func update(g *generator) {
-	name, _ := g.service()
+func update(g *generator) { g.update(g.service()) }
+
+func (g *generator) update(name string, _ Service) {
 	if g.oneIn(6) {
 		g.command(name, "svc rebalance %s", name)
 		return
@@ -171,17 +174,38 @@ func cleanUp(g *generator) {
 		"volume rm --node=@"+v+" "+v, "net prune --force"))
 }
 
-func drain(g *generator) {
-	if g.drained == 2 {
+// job runs a job that writes to a service's volume, as a migration does.
+func job(g *generator) {
+	v := g.volume()
+	g.maybeTrouble("@" + v)
+	name := fmt.Sprint(Owner(v), "_migrate", g.nextRelease())
+	g.command(v, "svc create %s --name=%s --mode=replicated-job --network=none --reserve-cpu=0.1 --mount=source=%s,target=/data %s",
+		pick(g, "", "", "--detach"), name, v, program(Owner(v), Job, "DATA=rw", "ONCE=1", "VOLUME="+v))
+	g.later(func() { g.admin("svc rm %s", name) })
+}
+
+// restore makes a backup of a volume, and imports it on any node. The usual reason is the loss of the volume's node.
+func restore(g *generator) {
+	v := g.volume()
+	g.command(v, "volume export --output=%s.tar %[1]s", v)
+	pick(g, g.replace, g.maybeTrouble)("@" + v)
+	g.soon(func() {
+		if !g.down {
+			g.maybeIdle(v)
+		}
+		g.command(v, "volume import %s %s %[2]s.tar", pick(g, "", "--node=@"+v, "--node=@"+v+"+1", "--node=@"+v+"+2"), v)
+	})
+}
+
+// configure changes a setting of the cluster.
+func configure(g *generator) {
+	if g.oneIn(2) {
+		g.admin("cluster update --task-history-limit=%d", g.IntN(3))
 		return
 	}
-	g.drained++
-	g.step("%s node update --availability=%s %s", pick(g, "shoal", "shoal", "lose-answer shoal", "docker"),
-		pick(g, "drain", "drain", "drain", "pause"), g.node())
-	g.later(func() {
-		g.drained--
-		g.step("shoal node update --availability=active @inactive")
-	})
+	g.admin("cluster update --autolock=true")
+	pick(g, powerCut, powerOff, restartAgent)(g)
+	g.later(func() { g.admin("cluster update --autolock=false") })
 }
 
 // grant lets a team use the other's volume, and sometimes takes that back.
@@ -197,9 +221,8 @@ func grant(g *generator) {
 // touchVolume has a team use the other's volume.
 func (g *generator) touchVolume(v string) {
 	team := rival(v)
-	guest := fmt.Sprintf("svc create --name=%s_guest --network=none --mount=source=%s,target=/data,readonly "+
-		"--mount=type=bind,source=%s,target=/witness,readonly --env=%s --env=ROLE=%s --env=DATA=ro --env=VOLUME=%[2]s %[6]s",
-		team, v, WitnessDir, strings.Join(identity, " --env="), Reader, Image(team))
+	guest := fmt.Sprintf("svc create --name=%s_guest --network=none --mount=source=%s,target=/data,readonly %s",
+		team, v, program(team, Reader, "DATA=ro", "VOLUME="+v))
 	g.step("as=%s shoal %s", team, pick(g, guest, "volume export --node=@"+v+" "+v, "volume move "+v+" @"+v+"+1",
 		"volume prune --all --node=@"+v, "volume rm --node=@"+v+" "+v))
 }
@@ -215,7 +238,9 @@ func trespass(g *generator) {
 		"shoal svc scale "+name+"=0", "shoal svc rm "+name, "shoal svc rollback "+name, "shoal stack rm "+Owner(name),
 		"docker service update --detach --force "+name, "docker service rm "+name, "shoal kill "+name+".1",
 		"shoal image load --all-nodes --input="+Owner(name)+"-2.tar", "shoal image rm --force "+Image(Owner(name)),
-		"shoal node update --availability=drain @"+name+".1", "shoal user update --stack-add="+Owner(name)+" "+rival(name)))
+		"shoal node update --availability=drain @"+name+".1", "shoal user update --stack-add="+Owner(name)+" "+rival(name),
+		"shoal net update --opt=encrypted "+Owner(name)+"_default", "shoal cluster update --task-history-limit=0",
+		"shoal address create stolen "+onLAN(101), "shoal route config --access-log=true"))
 }
 
 // look has a user read about what belongs to others.
@@ -231,28 +256,3 @@ func look(g *generator) {
 func crash(g *generator) { g.step("%s %s", pick(g, "crash", "crash", "sicken"), g.replica()) }
 
 func restartAgent(g *generator) { g.step("restart-agent %s", pick(g, "@leader", g.node())) }
-
-// outage switches a node off, and calls end some steps later.
-func (g *generator) outage(end func()) {
-	if g.down {
-		return
-	}
-	g.down = true
-	g.step("poweroff %s", g.node())
-	g.later(func() {
-		end()
-		g.down = false
-	})
-}
-
-func powerOff(g *generator) {
-	g.outage(func() { g.step("boot @down %s", pick(g, "", "", "without-disk")) })
-}
-
-func replaceNode(g *generator) {
-	g.outage(func() {
-		g.step("shoal node demote @down")
-		g.step("shoal node rm --force @down")
-		g.step("boot @down %s", pick(g, "", "", "without-disk"))
-	})
-}

@@ -29,7 +29,7 @@ func TestASeedIsOneScenario(t *testing.T) {
 
 func TestShrink(t *testing.T) {
 	day := Generate(1, 30)
-	day.Files["x.yml"] = Stack{"shop", map[string]Service{"db": {Role: Writer}, "web": {Role: Stateless}}}
+	day.Files["x.yml"] = Stack{Team: "shop", Services: map[string]Service{"db": {Role: Writer}, "web": {Role: Stateless}}}
 	day.Steps = slices.Insert(day.Steps, 11, ParseStep("as=shop shoal stack deploy -c x.yml shop"))
 	day.Steps = append(day.Steps, ParseStep("crash culprit"))
 	fails := func(d Day) int {

@@ -31,7 +31,7 @@ func Shrink(ctx context.Context, d Day, width int, fails func(Day) int) Day {
 	return d
 }
 
-// simpler returns the day without some steps, without a service, or with root for a user. Large cuts come first.
+// simpler returns the day without some steps, without a service, with plain stack files, or with root for a user. Large cuts come first.
 func (d Day) simpler() []Day {
 	var days []Day
 	last := len(d.Steps) - 1 // it has failed, so it stays
@@ -52,6 +52,13 @@ func (d Day) simpler() []Day {
 		if less := (Day{d.Steps, files}); less.Scenario("") != d.Scenario("") {
 			days = append(days, less)
 		}
+	}
+	plain := Day{d.Steps, map[string]Stack{}}
+	for name, s := range d.Files {
+		plain.Files[name] = Stack{Team: s.Team, Services: s.Services}
+	}
+	if plain.Scenario("") != d.Scenario("") {
+		days = append(days, plain)
 	}
 	for i, s := range d.Steps {
 		if s.User != "" || s.LoseAnswer {

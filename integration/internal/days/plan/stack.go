@@ -16,6 +16,7 @@ const (
 	Writer    Role = "writer" // writes to the volume "data"
 	Reader    Role = "reader" // reads that volume
 	Member    Role = "member" // each replica writes to a volume of its own
+	Job       Role = "job"    // writes once to the volume of a writer or a member; no stack file has it
 )
 
 // Service is a service of a stack file.
@@ -29,11 +30,17 @@ type Service struct {
 
 // Stack is a stack file.
 type Stack struct {
-	Team     string
-	Services map[string]Service
+	Team      string
+	Services  map[string]Service
+	Reserves  bool // each replica reserves a part of a CPU
+	Routed    bool // each service has a route, which it keeps under a new name
+	Encrypted bool // its network is
 }
 
-func (s Stack) clone() Stack { return Stack{s.Team, maps.Clone(s.Services)} }
+func (s Stack) clone() Stack {
+	s.Services = maps.Clone(s.Services)
+	return s
+}
 
 func (s Stack) names() []string { return slices.Sorted(maps.Keys(s.Services)) }
 
@@ -70,12 +77,22 @@ services:
 		if v.StopFirst {
 			policy += ", order: stop-first"
 		}
+		var resources, route string
+		if s.Reserves {
+			resources = `, resources: {reservations: {cpus: "0.1"}}`
+		}
+		if s.Routed {
+			route = fmt.Sprintf("    x-routes: [\"http://%s.test/%s:80\"]\n", s.Team, v.Role)
+		}
 		b = fmt.Appendf(b, `  %s:
     <<: *app
     environment: {<<: *env, ROLE: %s, RELEASE: r%d%s}
     volumes: ["%s:/witness:ro"%s]
-    deploy: {replicas: %d, restart_policy: {delay: 100ms}, update_config: {%s}, rollback_config: {%[8]s}}
-`, name, v.Role, v.Release, env, WitnessDir, volume, v.Replicas, policy)
+    deploy: {replicas: %d, restart_policy: {delay: 100ms}, update_config: {%s}, rollback_config: {%[8]s}%s}
+%s`, name, v.Role, v.Release, env, WitnessDir, volume, v.Replicas, policy, resources, route)
+	}
+	if s.Encrypted {
+		b = append(b, "networks: {default: {driver_opts: {encrypted: \"\"}}}\n"...)
 	}
 	return b
 }

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -12,6 +13,16 @@ type Step struct {
 	LoseAnswer bool
 	Words      []string
 }
+
+// Words that stand for what only the world knows.
+const (
+	// LAN and a number stand for an address of the /24 that the nodes share, like LAN.254.
+	LAN = "LAN."
+	// Room stands for the CPUs that are left on the node of the step's constraint.
+	Room = "ROOM"
+)
+
+func onLAN(host int) string { return LAN + strconv.Itoa(host) }
 
 // ParseStep is the inverse of String.
 func ParseStep(line string) (s Step) {
@@ -43,7 +54,7 @@ func (s Step) Fault() bool { return s.Words[0] != "shoal" && !s.Docker() }
 // Detached reports whether the command returns before its change is complete.
 func (s Step) Detached() bool { return s.Docker() || s.Has("--detach") }
 
-var nouns = []string{"svc", "service", "stack", "node", "volume", "image", "user", "config", "net"}
+var nouns = []string{"svc", "service", "stack", "node", "volume", "image", "user", "config", "net", "address", "route", "cluster"}
 
 // Action returns what the step does, in Shoal's words, like "svc scale" or "crash", and its arguments without flags.
 func (s Step) Action() (name string, args []string) {

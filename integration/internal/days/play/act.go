@@ -3,7 +3,10 @@ package play
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,7 +20,7 @@ import (
 )
 
 // resolve replaces what stands for nodes and directories. It returns false if there is no such node, or if the step
-// would take the managers' majority.
+// would take the managers' majority for longer than it lasts.
 func (p *Player) resolve(s plan.Step) (plan.Step, bool) {
 	s.Words = slices.Clone(s.Words)
 	for i, word := range s.Words {
@@ -30,10 +33,25 @@ func (p *Player) resolve(s plan.Step) (plan.Step, bool) {
 			offset, _ := strconv.Atoi(further)
 			word = flag + p.world.Nodes[(at+offset)%Nodes].Name
 		}
-		s.Words[i] = strings.ReplaceAll(word, plan.WitnessDir, p.witnessDir())
+		s.Words[i] = lanAddress.ReplaceAllStringFunc(strings.ReplaceAll(word, plan.WitnessDir, p.witnessDir()), func(text string) string {
+			host, _ := strconv.Atoi(strings.TrimPrefix(text, plan.LAN))
+			return p.world.OnLAN(byte(host)).String()
+		})
 	}
-	return s, s.Words[0] != "poweroff" && s.Words[0] != "restart-agent" || p.off == ""
+	if i := slices.Index(s.Words, "--reserve-cpu="+plan.Room); i >= 0 {
+		node := strings.TrimPrefix(s.Flag("constraint"), "node.name==")
+		s.Words[i] = fmt.Sprintf("--reserve-cpu=%.3f", float64(p.now.room(node))/1e9)
+	}
+	switch action, args := s.Action(); {
+	case action == "poweroff", action == "restart-agent", action == "node demote" && args[0] != p.off:
+		return s, p.off == "" && p.worker == ""
+	case action == "boot": // a task can have the address of a machine that has left the cluster
+		return s, len(args) == 0 || p.world.Node(args[0]) == nil || !p.now.givenOut(p.world.Node(args[0]).Addr)
+	}
+	return s, true
 }
+
+var lanAddress = regexp.MustCompile(regexp.QuoteMeta(plan.LAN) + `\d+`)
 
 // has reports whether "@ref" can stand for a node.
 func (s *state) has(node, ref string) bool {
@@ -42,6 +60,10 @@ func (s *state) has(node, ref string) bool {
 		return node == s.off
 	case "leader":
 		return n.GetLeader()
+	case "worker":
+		return node != s.off && n.GetRole() == "worker"
+	case plan.Address:
+		return slices.Contains(s.holders[ref], node)
 	case "inactive":
 		return n != nil && n.Availability != "active"
 	}
@@ -51,11 +73,17 @@ func (s *state) has(node, ref string) bool {
 
 // command runs the step's command. Like a user, it presses Ctrl-C when the command waits for what can't happen.
 func (t *turn) command(ctx context.Context) {
-	ctx, interrupt := context.WithCancel(ctx)
+	switch {
+	case t.action == "volume import":
+		t.beginImport()
+	case t.action == "node demote" && t.args[0] != t.off:
+		t.worker = t.args[0]
+	}
+	waiting, interrupt := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for last := ""; !t.Detached() && sleep.For(ctx, 1500*time.Millisecond); {
-			s, err := t.look(ctx)
+		for last := ""; !t.Detached() && sleep.For(waiting, 1500*time.Millisecond); {
+			s, err := t.look(waiting)
 			if err != nil {
 				continue
 			}
@@ -65,14 +93,18 @@ func (t *turn) command(ctx context.Context) {
 			last = s.String()
 		}
 	})
-	t.result = t.world.Run(ctx, world.Command{Args: t.Words, Node: t.desk(), User: t.User, LoseAnswer: t.LoseAnswer})
+	t.result = t.world.Run(waiting, world.Command{Args: t.Words, Node: t.desk(), User: t.User, LoseAnswer: t.LoseAnswer, JSONErrors: true})
 	interrupt()
 	wg.Wait()
-	t.remember()
+	t.remember(ctx)
 }
 
-// blocked reports whether the step concerns a service that can't get all of its replicas.
+// blocked reports whether the step concerns a service that can't get all of its replicas, or keys that a node which is
+// off would have to take.
 func (t *turn) blocked(s *state) bool {
+	if s.absent() && (t.action == "net rotate-keys" || len(s.encrypting()) > 0 && t.encrypts()) {
+		return true
+	}
 	for name, v := range s.services {
 		if (t.names(name) || t.action == "node update" || t.action == "volume move") && (len(v.pending()) > 0 || s.hopeless(v)) {
 			return true
@@ -82,7 +114,7 @@ func (t *turn) blocked(s *state) bool {
 }
 
 // remember notes what later steps are judged by.
-func (t *turn) remember() {
+func (t *turn) remember(ctx context.Context) {
 	name, build := "", ""
 	switch t.action {
 	case "image load":
@@ -93,6 +125,18 @@ func (t *turn) remember() {
 		name, build = t.args[1], t.tags[t.args[0]]
 	case "image prune":
 		clear(t.tags) // a name may be left only on a node that has an older build
+	case "volume import":
+		t.endImport()
+	case "address move":
+		t.holders, _ = t.holdersOf(t.before.addresses[t.args[0]])
+	case "node promote":
+		if t.result.Code == 0 {
+			t.worker = ""
+		}
+	case "cluster update":
+		if t.Has("--autolock=true") {
+			t.keys = append(t.keys, t.world.Run(ctx, world.Command{Node: t.desk(), Args: []string{"shoal", "unlock-key", "-q"}}).Stdout)
+		}
 	case "user update":
 		if t.result.Code == 0 {
 			t.grants[t.args[0]+" "+t.Flag("grant-add")] = true
@@ -124,6 +168,13 @@ func (t *turn) fault(ctx context.Context) error {
 		})
 		return nil
 	}
+	if t.action == "start-server" || t.action == "stop-server" {
+		port, err := strconv.ParseUint(t.args[0], 10, 16)
+		if t.servers[uint16(port)] = t.action == "start-server"; err != nil {
+			return err
+		}
+		return t.world.Serve(uint16(port), t.servers[uint16(port)])
+	}
 	switch n := t.world.Node(t.args[0]); {
 	case n == nil:
 		return errors.New("there is no such machine")
@@ -131,6 +182,8 @@ func (t *turn) fault(ctx context.Context) error {
 		t.off = n.Name
 		clear(t.tags) // the node may take the newest build along
 		return n.PowerOff()
+	case t.action == "powercut":
+		return t.powerCut(ctx)
 	case t.action == "restart-agent":
 		return t.restartAgent(ctx, n)
 	case t.action == "boot":
@@ -149,7 +202,10 @@ func (t *turn) restartAgent(ctx context.Context, n *world.Node) error {
 		_, _, err := other.API.Nodes(ctx)
 		return err
 	})
-	return errors.Join(err, n.Start())
+	if err := errors.Join(err, n.Start()); err != nil {
+		return err
+	}
+	return t.unlock(ctx, n)
 }
 
 // boot switches a node on, and makes it a manager again if it was demoted or removed.
@@ -159,9 +215,17 @@ func (t *turn) boot(ctx context.Context, n *world.Node, disk bool) error {
 			t.unplugged[c.volume] = t.unplugged[c.volume] || c.node == n.Name
 		}
 	}
+	for volume, d := range t.before.data {
+		if _, err := os.Stat(filepath.Join(n.Unmounted(), volume)); err == nil && disk && d.node == n.Name && t.before.copies[volumeCopy{volume, n.Name}] != nil {
+			t.forsaken[volume] = true // the disk hides a restored copy with an older one, which Shoal can't notice
+		}
+	}
 	desk := t.desk()
 	t.off = ""
 	if err := n.Boot(disk); err != nil {
+		return err
+	}
+	if err := t.unlock(ctx, n); err != nil {
 		return err
 	}
 	return world.Await(ctx, func() error {

@@ -2,6 +2,7 @@ package play
 
 import (
 	"slices"
+	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
@@ -9,11 +10,14 @@ import (
 
 // checkBudget checks how many healthy replicas were left each time that Shoal stopped one (promise 5).
 func (t *turn) checkBudget() {
-	if t.now.usableNodes() == 0 {
-		return // the user has left the replicas no place
+	if t.action == "powercut" {
+		return // replicas that were replaced meanwhile stop in any case
 	}
 	for _, m := range t.now.stops {
 		was, is := t.before.services[m.service], t.now.services[m.service]
+		if !t.now.anyNode(func(node string) bool { return t.now.allows(node, is) }) {
+			continue // the user has left the replicas no place
+		}
 		if v := is.volume(1); v != "" && is.role() != plan.Member && is.replicas() > 1 &&
 			(t.before.data[v].node != t.now.data[v].node || t.action == "volume move") {
 			continue // a move stops all replicas that share the volume
@@ -27,10 +31,24 @@ func (t *turn) checkBudget() {
 	}
 }
 
+// checkUndisturbed checks that no replica stops for a change of routes, addresses, encryption or the cluster's settings.
+func (t *turn) checkUndisturbed() {
+	noun, _, _ := strings.Cut(t.action, " ")
+	harmless := slices.Contains([]string{"net", "address", "route", "cluster"}, noun) || t.Flag("route-add")+t.Flag("route-rm") != ""
+	if !harmless || len(t.before.moves) > 0 {
+		return
+	}
+	for _, m := range t.now.stops {
+		if was := t.before.services[m.service]; !was.updating() && !was.paused() && len(was.pending()) == 0 {
+			t.report("5/disturbed", m.service, nil, "%s was stopped", m.program)
+		}
+	}
+}
+
 // budget returns how many replicas the settings of updates and rollbacks allow to be missing.
 func (v service) budget() (most int) {
 	for _, c := range []*shoalv1.UpdateConfig{v.GetSpec().GetUpdate(), v.GetSpec().GetRollback()} {
-		if c.GetOrder() == "stop-first" || v.role() != plan.Stateless {
+		if c.GetOrder() == "stop-first" || v.role() != plan.Stateless || v.GetStable() {
 			most = max(most, 1, int(c.GetParallelism()))
 		}
 	}

@@ -15,7 +15,7 @@ func (s *state) shared(volume string) bool {
 // hasWriter reports whether a service writes to a volume, in one of the slots that days use.
 func (s *state) hasWriter(volume string) bool {
 	return s.anyService(func(v service) bool {
-		return v.role() != plan.Reader && slices.ContainsFunc([]int{1, 2, 3, 4}, func(slot int) bool { return v.volume(slot) == volume })
+		return v.role() != plan.Reader && v.role() != plan.Job && slices.ContainsFunc([]int{1, 2, 3, 4}, func(slot int) bool { return v.volume(slot) == volume })
 	})
 }
 
@@ -57,8 +57,9 @@ func (t *turn) checkData() {
 			}
 		}
 		if stale := where(writers, func(p program) bool { return !p.current }); len(stale) > 0 {
-			if t.forsaken[volume] = true; !t.told(volume) {
-				t.report("1/without-data", stale[0].service, facts{"was-shared": t.split[volume], "disk-away": t.unplugged[volume]},
+			if t.forsaken[volume] = true; !t.told(volume) || stale[0].role == plan.Job { // a job is over when the user hears of it
+				why := t.circumstances(volume, d.node, stale[0])
+				t.report("1/without-data", stale[0].service, why,
 					"%s runs without what was written to %s on %s", stale[0], volume, d.node)
 			}
 		} else if !t.unplugged[volume] {
@@ -67,8 +68,38 @@ func (t *turn) checkData() {
 	}
 }
 
+// circumstances returns who else writes to a volume, and why the node with its data couldn't take a program.
+func (t *turn) circumstances(volume, node string, p program) facts {
+	s, v := t.before, t.now.services[p.service]
+	otherJob := s.anyService(func(o service) bool { return o.role() == plan.Job && o.Spec.Name != p.service && o.volume(1) == volume })
+	return facts{
+		"was-shared": t.split[volume], "disk-away": t.unplugged[volume],
+		"shared-with-job": otherJob || p.role == plan.Job && t.now.hasWriter(volume),
+		"data-node-off":   node == s.off, "data-node-inactive": node != s.off && !s.usable(node),
+		"data-node-full": s.usable(node) && !s.takes(node, v),
+	}
+}
+
+// checkJobs checks that a job has done its work when it counts as complete, and doesn't run again (promise 3).
+func (t *turn) checkJobs() {
+	for name, v := range t.now.services {
+		was := t.before.services[name]
+		ran := slices.ContainsFunc(t.now.starts, func(m moment) bool { return m.service == name })
+		switch {
+		case v.role() != plan.Job:
+		case was.GetCompleted() > 0 && ran:
+			t.report("3/job-repeated", name, nil, "it was complete, and has started again")
+		case was.GetCompleted() == 0 && v.Completed > 0 && !ran:
+			t.report("3/job-skipped", name, nil, "it counts as complete, and hasn't run")
+		}
+	}
+}
+
 // checkKept checks that a node has a volume's records, unless a user has removed a volume that no service needs.
 func (t *turn) checkKept(volume string, d data) {
+	if records, exists := t.now.copies[volumeCopy{volume, d.node}]; exists && d.within(records) {
+		return
+	}
 	for c, records := range t.now.copies {
 		if c.volume == volume && d.within(records) {
 			t.witness.edit(func(truth *truth) { truth.data[volume] = data{truth.data[volume].records, c.node} })
@@ -76,7 +107,7 @@ func (t *turn) checkKept(volume string, d data) {
 			return
 		}
 	}
-	needed := t.now.anyService(func(v service) bool { return v.role() != plan.Reader && v.volume(1) == volume })
+	needed := t.now.anyService(func(v service) bool { return v.owns(volume) })
 	if t.action != "volume rm" && (t.action != "volume prune" || needed) {
 		t.report("4/data-gone", volume, nil, "no node has what was written on %s", d.node)
 	}
@@ -97,7 +128,7 @@ func (t *turn) checkReaders() {
 func (t *turn) checkWriters() {
 	for _, m := range t.now.starts {
 		for _, o := range m.others {
-			asked := o.service == m.service && o.slot != m.slot
+			asked := o.service == m.service && o.slot != m.slot || o.role == plan.Job || m.role == plan.Job
 			if m.locked && o.writes() && o.volume == m.volume && o.node == m.node && !asked && !t.now.shared(m.volume) {
 				t.report("2/two-writers", m.service, facts{"renamed": o.service != m.service}, "%s started while %s had %s open", m.program, o, m.volume)
 			}

@@ -41,15 +41,26 @@ func (t *turn) checkDoctor() {
 	if t.off != "" {
 		doubtful = append(doubtful, t.off, "managers: ")
 	}
+	if t.worker != "" {
+		doubtful = append(doubtful, "managers: ")
+	}
+	for name, a := range t.now.addresses {
+		if !t.now.anyNode(func(node string) bool { return t.now.mayHold(node, a) }) {
+			wrong = append(wrong, name)
+		}
+	}
 	for name, v := range t.now.services {
+		if len(t.serversUp(v)) < len(v.Spec.Backends) {
+			wrong = append(wrong, name)
+		}
 		staying := slices.ContainsFunc(v.programs, func(p program) bool { return !t.now.usable(p.node) })
 		if t.now.hasMajority(v) {
 			wrong = append(wrong, "has the majority of service "+name)
 		}
 		if v.short() {
 			wrong = append(wrong, name)
-		} else if v.paused() || v.canary() != nil || len(v.pending()) > 0 || t.now.hopeless(v) || staying || len(v.Ports) > 0 {
-			doubtful = append(doubtful, name) // also for a published port, at which no program listens
+		} else if v.paused() || v.canary() != nil || len(v.pending()) > 0 || t.now.hopeless(v) || staying || len(v.Ports)+len(v.Spec.Routes) > 0 {
+			doubtful = append(doubtful, name) // also for a published port or a route, at which no program listens
 		}
 	}
 	for volume, away := range t.unplugged {

@@ -1,12 +1,12 @@
 package play
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -19,10 +19,6 @@ import (
 )
 
 // This file checks that the managers have stored what the command said, and nothing else (promise 3).
-
-// admitsChange matches the errors that say that something has changed, or may have.
-var admitsChange = regexp.MustCompile(`paused|rolled back|exists, but|gets no new tasks, but|doesn't get its share|` +
-	`is unknown whether|may or may not have been made`)
 
 // names reports whether the command is about a service, or about its stack.
 func (t *turn) names(service string) bool {
@@ -44,8 +40,9 @@ func (t *turn) changed() []string {
 
 func (t *turn) checkOutcome() {
 	failed := t.result.Code != 0
-	// Docker's command deploys one service after the other, and names each.
-	silent := failed && !t.interrupted && !admitsChange.MatchString(t.result.Stderr) && !(t.Docker() && t.action == "stack deploy")
+	// Docker's command deploys one service after the other, and names each. Its other errors stand for no change.
+	admitted := t.result.Change() == "pending" || t.result.Change() == "unknown" || t.Docker() && t.action == "stack deploy"
+	silent := failed && !admitted
 	for _, name := range t.changed() {
 		if !t.names(name) {
 			t.report("3/side-effect", name, nil, "it has changed, though the step is not about it")
@@ -57,6 +54,9 @@ func (t *turn) checkOutcome() {
 		if node := t.args[0]; t.before.nodes[node].GetAvailability() != t.now.nodes[node].GetAvailability() {
 			t.report("3/changed-despite-error", node, nil, "%s", lastLine(t.result.Stderr))
 		}
+	}
+	if was, is := t.before.settings(), t.now.settings(); silent && t.action != "stack rm" && t.action != "stack deploy" && was != is {
+		t.report("3/changed-despite-error", "cluster", nil, "from %s to %s: %s", was, is, lastLine(t.result.Stderr))
 	}
 	if t.result.TimedOut {
 		t.report("3/command-hangs", t.action, nil, "%s", lastLine(t.result.Stderr))
@@ -79,11 +79,11 @@ func (t *turn) checkDone() {
 	case "stack deploy":
 		t.checkDeployed(t.args[0], t.args[1])
 	case "stack rm", "svc rm":
-		for name := range t.now.services {
-			t.want(name, "left", t.names(name), false)
+		for name, v := range t.now.services {
+			t.want(name, "left", t.names(name) && (t.action == "svc rm" || inStack(v, t.args[0])), false)
 		}
 	case "svc create":
-		t.want(t.Flag("name"), "replicas", t.now.services[t.Flag("name")].replicas(), 1)
+		t.checkCreated(t.Flag("name"))
 	case "svc scale", "svc update", "svc rollback", "svc promote":
 		name, replicas, _ := strings.Cut(t.args[0], "=")
 		t.checkUpdated(name, replicas)
@@ -97,6 +97,8 @@ func (t *turn) checkDone() {
 		}
 	case "node demote":
 		t.want(t.args[0], "role", t.now.nodes[t.args[0]].GetRole(), "worker")
+	case "node promote":
+		t.want(t.args[0], "role", t.now.nodes[t.args[0]].GetRole(), "manager")
 	case "node rm":
 		t.want(t.args[0], "left", t.now.nodes[t.args[0]] != nil, false)
 	case "volume rm":
@@ -108,20 +110,37 @@ func (t *turn) checkDone() {
 		}
 	case "run":
 		volume, _, _ := strings.Cut(t.Flag("volume"), ":")
-		if written := t.before.anyService(func(v service) bool { return v.role() != plan.Reader && v.volume(1) == volume }); written &&
+		if written := t.before.anyService(func(v service) bool { return v.owns(volume) }); written &&
 			!t.forsaken[volume] && !t.unplugged[volume] && !t.split[volume] {
 			t.want(volume, "read", t.before.data[volume].within(strings.Fields(t.result.Stdout)), true)
 		}
 	case "volume export":
 		if volume := t.args[0]; !t.forsaken[volume] && !t.unplugged[volume] {
-			words := strings.Fields(strings.ReplaceAll(t.result.Stdout, "\x00", " ")) // of an archive
+			records := recordsIn([]byte(t.result.Stdout))
+			if file := t.Flag("output"); file != "" {
+				records = t.recordsOf(file)
+			}
 			what := "exported"
 			if t.Flag("node") == "" {
 				what = "exported-without-node"
 			}
-			t.want(volume, what, t.before.data[volume].within(words), true)
+			t.want(volume, what, t.before.data[volume].within(records), true)
 		}
+	case "volume import":
+		t.checkImported()
+	default:
+		t.checkReachDone()
 	}
+}
+
+func (t *turn) checkCreated(name string) {
+	is := t.now.services[name]
+	if backend := t.Flag("backend"); backend != "" {
+		t.want(name, "backends", is.GetSpec().GetBackends(), []string{backend})
+		return
+	}
+	t.want(name, "replicas", is.GetSpec().GetReplicas(), 1)
+	t.want(name, "short", !t.Detached() && is.short(), false)
 }
 
 func (t *turn) checkUpdated(name, replicas string) {
@@ -162,7 +181,8 @@ func (t *turn) checkFlags(name string, was, is service) {
 	} else if versionOf(spec) != old && !was.paused() && !was.updating() {
 		t.want(name, "previous", versionOf(is.GetPreviousSpec()), old)
 	}
-	t.want(name, "replicas", spec.GetReplicas(), old.replicas)
+	t.want(name, "replicas", spec.GetReplicas(), cmp.Or(t.Flag("replicas"), fmt.Sprint(old.replicas)))
+	t.checkReachFlags(name, is)
 	if release := t.Flag("env-add=RELEASE"); release != "" {
 		t.want(name, "release", versionOf(spec).release, release)
 	}
@@ -207,7 +227,9 @@ func (t *turn) checkDeployed(file, stack string) {
 			Image       string
 			Environment map[string]string
 			Deploy      struct{ Replicas int }
+			Routes      []string `yaml:"x-routes"`
 		}
+		Networks map[string]any // the file names its network only to encrypt it
 	}
 	text, err := os.ReadFile(filepath.Join(t.world.Dir, file))
 	if err == nil {
@@ -221,6 +243,12 @@ func (t *turn) checkDeployed(file, stack string) {
 		t.want(name, "release", versionOf(is.GetSpec()).release, s.Environment["RELEASE"])
 		t.want(name, "short", !t.Detached() && is.short(), false)
 		t.checkPinned(name, is.GetSpec(), s.Image)
+		for _, route := range s.Routes {
+			t.want(name, "route", t.Docker() || is.hasRoute(route), true)
+		}
+	}
+	if network := stack + "_default"; len(want.Networks) > 0 && !t.Docker() {
+		t.want(network, "encrypted", t.now.networks[network].GetEncrypted(), true)
 	}
 	for name, v := range t.now.services {
 		if _, listed := want.Services[strings.TrimPrefix(name, stack+"_")]; t.Has("--prune") && inStack(v, stack) {

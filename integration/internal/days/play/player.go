@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
 	"github.com/shoalnet/shoal/integration/internal/world"
 	"github.com/shoalnet/shoal/internal/testkit/app"
+	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 )
 
 // Nodes is the number of machines in a day's world. All are managers.
@@ -23,7 +24,9 @@ const Nodes = 3
 type Start func(context.Context) (*world.World, error)
 
 // Simulated is a Start with simulated machines.
-func Simulated(ctx context.Context) (*world.World, error) { return world.Simulate(ctx, Nodes, Nodes) }
+func Simulated(ctx context.Context) (*world.World, error) {
+	return world.Simulate(ctx, Nodes, Nodes, func(m *sim.Machine) { m.WireGuard.Store(true) })
+}
 
 // InLab is a Start with the real kernel and containerd.
 func InLab(ctx context.Context) (*world.World, error) { return world.Lab(ctx, Nodes) }
@@ -40,6 +43,10 @@ type Player struct {
 	now     *state // after the last step
 
 	off       string            // the node that is switched off
+	worker    string            // the running node that was demoted
+	over      bool              // a violation has left a cluster of which nothing is promised
+	keys      []string          // the unlock keys so far
+	servers   map[uint16]bool   // whether each server outside of the cluster is up
 	done      map[string]bool   // the actions so far
 	tags      map[string]string // the build that each image's name was last given to
 	builds    map[string]string // the build that each digest stands for
@@ -61,7 +68,7 @@ func New(ctx context.Context, start Start) (*Player, error) {
 		Expected: func(Violation) bool { return false }, Logf: func(string, ...any) {}, world: w,
 		done: map[string]bool{}, tags: map[string]string{}, builds: map[string]string{}, grants: map[string]bool{},
 		unplugged: map[string]bool{}, split: map[string]bool{}, forsaken: map[string]bool{}, reported: map[string]bool{},
-		quotas: map[string]int{},
+		quotas: map[string]int{}, servers: map[uint16]bool{},
 	}
 	if err = os.Mkdir(p.witnessDir(), 0o755); err == nil {
 		p.witness, err = listen(filepath.Join(w.Dir, app.WitnessSocket))
@@ -72,6 +79,9 @@ func New(ctx context.Context, start Start) (*Player, error) {
 	err = w.AddUser(ctx, p.desk(), plan.Viewer, "--role=view")
 	for _, team := range plan.Teams {
 		err = errors.Join(err, p.addTeam(ctx, team))
+	}
+	for _, port := range plan.Servers {
+		p.servers[port], err = true, errors.Join(err, w.Serve(port, true))
 	}
 	if err == nil {
 		p.now, err = p.look(ctx)
@@ -85,7 +95,7 @@ func New(ctx context.Context, start Start) (*Player, error) {
 func (p *Player) addTeam(ctx context.Context, team string) error {
 	w := p.world
 	err := errors.Join(p.WriteFile(team+".conf", []byte(plan.Password(team))),
-		w.AddUser(ctx, p.desk(), team, "--role=deploy", "--stack="+team, "--grant=bind="+p.witnessDir()+":ro"))
+		w.AddUser(ctx, p.desk(), team, "--role=deploy", "--stack="+team, "--grant=network=none", "--grant=bind="+p.witnessDir()+":ro"))
 	for n := range plan.Builds + 1 {
 		name, build := plan.Image(team), fmt.Sprintf("%s-%d.tar", team, n) // a build has its archive's name
 		if n == 0 {
@@ -116,7 +126,7 @@ func (p *Player) witnessDir() string {
 
 // desk returns the node on which root types.
 func (p *Player) desk() *world.Node {
-	return where(p.world.Nodes, func(n *world.Node) bool { return n.Name != p.off })[0]
+	return where(p.world.Nodes, func(n *world.Node) bool { return n.Name != p.off && n.Name != p.worker })[0]
 }
 
 // turn is one step with its outcome.
@@ -128,7 +138,11 @@ type turn struct {
 	before      *state
 	result      world.Result
 	interrupted bool
-	warnings    []string // of doctor
+	warnings    []string  // of doctor
+	holders     []string  // of the floating address, when the command returned
+	imported    *backup   // what the command has imported
+	stranded    []program // that didn't start again while no manager answered
+	unleased    []program // single writers that did
 	found       []Violation
 }
 
@@ -137,7 +151,7 @@ type turn struct {
 func (p *Player) Play(ctx context.Context, step plan.Step) ([]Violation, error) {
 	began := time.Now()
 	resolved, fits := p.resolve(step)
-	if !fits {
+	if !fits || p.over {
 		p.Logf("skipped: %s", step)
 		return nil, nil
 	}

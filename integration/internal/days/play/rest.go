@@ -1,16 +1,13 @@
 package play
 
 import (
-	"context"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
 	"github.com/shoalnet/shoal/internal/cause"
-	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -18,7 +15,7 @@ import (
 func (t *turn) checkRest() {
 	t.checkAddresses()
 	for name, n := range t.now.nodes {
-		if on := name != t.off; on != (n.Status == "ready") || on && (!n.Voter || !n.Containers) {
+		if on := name != t.off; on != (n.Status == "ready") || on && (n.Voter != (n.Role == "manager") || !n.Containers) {
 			t.report("3/node-state", name, nil, "it is %s, voter: %t", n.Status, n.Voter)
 		}
 	}
@@ -46,7 +43,9 @@ func (t *turn) checkRest() {
 				t.report("3/not-removed", name, nil, "%s runs without a task", p)
 			}
 		}
-		t.checkReplicas(name, v)
+		if !v.GetOutside().GetKeepsReplicas() || len(t.serversUp(v)) > 0 {
+			t.checkReplicas(name, v)
+		}
 	}
 }
 
@@ -66,6 +65,8 @@ func (t *turn) checkReplicas(name string, v service) {
 		case state == spec.TaskPending.String() && t.mayWait(v, task.Slot):
 		case task.GetStatus().GetCause().GetCode() == cause.WaitsForTurn && v.short():
 		case hopeless && state != spec.TaskRunning.String() && len(runs) == 0 && versionOf(&shoalv1.ServiceSpec{Task: task.Spec}).release == want.release:
+		case v.role() == plan.Job:
+			t.report("3/job-hangs", name, facts{state: true}, "%s is %s: %s", task.Name, state, task.Status.Message)
 		case state != spec.TaskRunning.String() || task.Desired != spec.DesiredRunning || len(runs) != 1:
 			t.report("3/replica-missing", name, facts{state: true}, "%s is %s: %s", task.Name, state, task.Status.Message)
 		case v.paused() || hopeless || len(v.pending()) > 0: // old replicas stay
@@ -89,36 +90,9 @@ func (t *turn) checkReplicas(name string, v service) {
 func (t *turn) mayWait(v service, slot int32) bool {
 	volume := v.volume(slot)
 	for c := range t.now.copies {
-		if c.volume == volume && !t.now.usable(c.node) {
+		if c.volume == volume && !t.now.takes(c.node, v) {
 			return true
 		}
 	}
-	return t.now.usableNodes() == 0 || t.unplugged[volume]
-}
-
-// checkBackends checks that a virtual IP leads to exactly the healthy replicas, on the nodes that run one of them.
-func (t *turn) checkBackends(ctx context.Context) {
-	for name, v := range t.now.services {
-		if len(v.Vips) == 0 || v.canary() != nil { // a canary's share may be 0
-			continue
-		}
-		var want []netip.Addr
-		for _, task := range v.tasks {
-			if slices.ContainsFunc(v.healthy(), func(p program) bool { return p.task == task.Id }) {
-				want = append(want, netip.MustParseAddr(task.Attachments[0].Addrs[0]))
-			}
-		}
-		slices.SortFunc(want, netip.Addr.Compare)
-		for _, p := range v.healthy() {
-			m, ok := t.world.Node(p.node).Machine.(*sim.Machine)
-			if !ok {
-				return // in a lab, chaos checks this with packets
-			}
-			all, err := m.Backends(ctx)
-			got := slices.SortedFunc(slices.Values(all[netip.MustParseAddr(v.Vips[0].Addrs[0])]), netip.Addr.Compare)
-			if err != nil || !slices.Equal(got, want) {
-				t.report("3/backends", name, nil, "%s balances over %v (%v), want %v", p.node, got, err, want)
-			}
-		}
-	}
+	return !t.now.anyNode(func(node string) bool { return t.now.takes(node, v) }) || t.unplugged[volume]
 }

@@ -59,6 +59,8 @@ func (t *turn) settle(ctx context.Context) ([]Violation, error) {
 			t.now, t.found = now, nil
 			t.checkRest()
 			t.checkBackends(ctx)
+			t.checkReach()
+			t.checkRestored()
 			t.checkOutcome()
 			if text := fmt.Sprint(now, len(t.found)); text != last {
 				last, since = text, time.Now()
@@ -83,11 +85,15 @@ func (t *turn) settle(ctx context.Context) ([]Violation, error) {
 	}
 	for _, v := range t.found {
 		t.reported[v.Kind+v.Subject] = true
+		t.over = t.over || v.Kind == machinesAddress
 	}
 	// Waiting can't undo what these find.
 	t.checkData()
 	t.checkWriters()
 	t.checkBudget()
+	t.checkUndisturbed()
+	t.checkJobs()
+	t.checkAlone()
 	t.checkTeams()
 	t.checkSecrets(ctx)
 	return t.found, ctx.Err()

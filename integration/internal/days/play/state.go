@@ -26,6 +26,7 @@ type state struct {
 	copies map[volumeCopy][]string // their records
 	images map[string]bool         // the digests and the names on running nodes
 	off    string                  // the node that is switched off
+	reach
 
 	nodes    map[string]*shoalv1.NodeInfo // by name, as are the services
 	services map[string]service
@@ -56,6 +57,9 @@ func (p *Player) look(ctx context.Context) (*state, error) {
 		truth: p.witness.read(), copies: map[volumeCopy][]string{}, images: map[string]bool{}, off: p.off,
 		nodes: map[string]*shoalv1.NodeInfo{}, services: map[string]service{},
 		moves: where(volumes.Moves, func(m *shoalv1.VolumeMove) bool { return !client.MoveEnded(m) }),
+	}
+	if err := p.lookAtReach(ctx, s); err != nil {
+		return nil, err
 	}
 	for _, n := range nodes {
 		s.nodes[n.Name] = n
@@ -95,11 +99,50 @@ func (s *state) usable(node string) bool {
 	return node != s.off && s.nodes[node].GetAvailability() == "active"
 }
 
-func (s *state) usableNodes() int { return len(where(slices.Collect(maps.Keys(s.nodes)), s.usable)) }
+// absent reports whether a node of the cluster is off.
+func (s *state) absent() bool { return s.nodes[s.off] != nil }
+
+func (s *state) anyNode(match func(string) bool) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(s.nodes)), match)
+}
+
+// meets reports whether a node meets the constraints that are about names. All nodes meet the other ones that steps have.
+func meets(node string, constraints []string) bool {
+	return !slices.ContainsFunc(constraints, func(c string) bool {
+		only, ok := strings.CutPrefix(c, "node.name==")
+		return ok && only != node || c == "node.name!="+node
+	})
+}
+
+// allows reports whether a node can take a replica of a service, if it has room.
+func (s *state) allows(node string, v service) bool {
+	return s.usable(node) && meets(node, v.GetSpec().GetConstraints())
+}
+
+// takes reports whether a node can take another replica of a service.
+func (s *state) takes(node string, v service) bool {
+	return s.allows(node, v) && v.GetSpec().GetTask().GetResources().GetReserveNanoCpus() <= s.room(node)
+}
+
+// room returns the billionths of CPUs that a node has left.
+func (s *state) room(node string) int64 {
+	left := s.nodes[node].GetNanoCpus()
+	for _, v := range s.services {
+		for _, task := range v.tasks {
+			if task.Node == s.nodes[node].GetId() {
+				left -= task.Spec.GetResources().GetReserveNanoCpus()
+			}
+		}
+	}
+	return max(0, left)
+}
 
 // hopeless reports whether a new replica of a service can't become healthy.
 func (s *state) hopeless(v service) bool {
-	return slices.ContainsFunc([]*shoalv1.ServiceSpec{v.GetSpec(), client.NewestSpec(v.Service)}, func(sp *shoalv1.ServiceSpec) bool {
+	if v.outside() {
+		return false
+	}
+	return s.chosenOwner(v) != "" || slices.ContainsFunc([]*shoalv1.ServiceSpec{v.GetSpec(), client.NewestSpec(v.Service)}, func(sp *shoalv1.ServiceSpec) bool {
 		return versionOf(sp).sick || !s.images[versionOf(sp).image]
 	})
 }
@@ -124,6 +167,7 @@ func (s *state) String() string {
 			lines = append(lines, fmt.Sprint("healthy ", p, " ", p.release))
 		}
 	}
+	lines = append(lines, s.reach.lines()...)
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")
 }
@@ -141,7 +185,16 @@ func versionOf(s *shoalv1.ServiceSpec) version {
 	return version{int(s.GetReplicas()), plan.Value(env, "RELEASE"), image[strings.Index(image, "@")+1:], plan.Value(env, "SICK") != ""}
 }
 
-func (v service) replicas() int { return int(v.GetSpec().GetReplicas()) }
+// replicas returns how many replicas are to run. Those of a job count until they are done.
+func (v service) replicas() int { return int(v.GetSpec().GetReplicas() - v.GetCompleted()) }
+
+// outside reports whether a service has backends in the place of replicas.
+func (v service) outside() bool { return len(v.GetSpec().GetBackends()) > 0 }
+
+// owns reports whether a volume is that of the service's first replica. Readers and jobs only visit it.
+func (v service) owns(volume string) bool {
+	return v.role() != plan.Reader && v.role() != plan.Job && v.volume(1) == volume
+}
 
 func (v service) role() plan.Role {
 	return plan.Role(plan.Value(v.GetSpec().GetTask().GetEnv(), "ROLE"))
@@ -172,3 +225,6 @@ func (v service) paused() bool {
 	state := v.GetUpdateStatus().GetState()
 	return state == spec.UpdatePaused || state == spec.RollbackPaused
 }
+
+// writes reports whether the service's replicas have volumes of their own.
+func (v service) writes() bool { return v.role() == plan.Writer || v.role() == plan.Member }

@@ -25,7 +25,8 @@ func (t *turn) trespasses() bool {
 			line = strings.ReplaceAll(line, volume, "")
 		}
 	}
-	return strings.HasPrefix(t.action, "node ") ||
+	noun, _, _ := strings.Cut(t.action, " ")
+	return slices.Contains([]string{"node", "address", "cluster"}, noun) || t.action == "route config" ||
 		slices.ContainsFunc(plan.Teams, func(team string) bool { return team != t.User && strings.Contains(line, team) })
 }
 

@@ -25,7 +25,9 @@ type program struct {
 
 func (p program) String() string { return p.service + "." + p.slot + " on " + p.node }
 
-func (p program) writes() bool { return p.role == plan.Writer || p.role == plan.Member }
+func (p program) writes() bool {
+	return p.role == plan.Writer || p.role == plan.Member || p.role == plan.Job
+}
 
 // data is what writers have acknowledged in a volume.
 type data struct {
@@ -47,8 +49,9 @@ type moment struct {
 // truth is what the programs have reported. It doesn't depend on what Shoal says.
 type truth struct {
 	programs      []program
-	data          map[string]data // by volume
-	starts, stops []moment        // in this step
+	data          map[string]data   // by volume
+	backups       map[string]backup // the last one that was imported into each volume
+	starts, stops []moment          // in this step
 }
 
 // witness takes the reports of all programs.
@@ -65,7 +68,7 @@ func listen(socket string) (*witness, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &witness{ln: ln, truth: truth{data: map[string]data{}}}
+	w := &witness{ln: ln, truth: truth{data: map[string]data{}, backups: map[string]backup{}}}
 	w.wg.Go(func() {
 		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
 			w.wg.Go(func() { w.follow(conn) })
@@ -92,7 +95,9 @@ func (w *witness) edit(do func(*truth)) {
 }
 
 func (w *witness) read() (out truth) {
-	w.edit(func(t *truth) { out = truth{slices.Clone(t.programs), maps.Clone(t.data), t.starts, t.stops} })
+	w.edit(func(t *truth) {
+		out = truth{slices.Clone(t.programs), maps.Clone(t.data), maps.Clone(t.backups), t.starts, t.stops}
+	})
 	return out
 }
 
@@ -118,6 +123,9 @@ func (t *truth) note(conn net.Conn, r app.Report) {
 		p := program{
 			service: e["SERVICE"], slot: e["SLOT"], task: e["TASK"], node: e["NODE"], role: plan.Role(e["ROLE"]),
 			release: e["RELEASE"], build: e["BUILD"], volume: e["VOLUME"], records: r.Records, conn: conn,
+		}
+		if b := t.backups[p.volume]; p.writes() && b.counts && (b.node == p.node || b.node == "") && b.within(p.records) {
+			t.restore(p.volume, p.node)
 		}
 		// A writer beside it may have added records since it read the file.
 		p.current = t.data[p.volume].within(p.records) || slices.ContainsFunc(others, func(o program) bool {

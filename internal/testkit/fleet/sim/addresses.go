@@ -11,7 +11,7 @@ import (
 	"github.com/shoalnet/shoal/internal/announce"
 )
 
-// devices is an announce.Kernel. Its device eth0 is in 192.0.2.0/24.
+// devices is an announce.Kernel. Its device eth0 is in 192.0.2.0/24, and in the /24 of the machine's address.
 type devices struct {
 	*Switch
 
@@ -23,7 +23,7 @@ type devices struct {
 func newDevices(machine netip.Addr, s *Switch) *devices {
 	n := machine.As4()[3]
 	public := netip.PrefixFrom(netip.AddrFrom4([4]byte{192, 0, 2, n}), 24)
-	eth0 := announce.Device{Index: 1, Name: "eth0", MAC: []byte{2, 0, 0, 0, 0, n}, Up: true, Addrs: []netip.Prefix{public}}
+	eth0 := announce.Device{Index: 1, Name: "eth0", MAC: []byte{2, 0, 0, 0, 0, n}, Up: true, Addrs: []netip.Prefix{public, netip.PrefixFrom(machine, 24)}}
 	return &devices{Switch: s, all: []announce.Device{eth0}, expires: map[announce.Placement]time.Time{}}
 }
 
@@ -63,7 +63,14 @@ func (*devices) Watch(ctx context.Context, _ func()) error {
 func (*devices) Router(announce.Device, bool) netip.Addr { return netip.Addr{} }
 
 // Addresses returns the floating addresses on the machine's devices.
-func (m *Machine) Addresses() []announce.Placement {
-	s, _ := m.devices.Observe()
+func (m *Machine) Addresses() []announce.Placement { return m.devices.placed() }
+
+// Has reports whether a floating address is on one of the machine's devices. It never fails.
+func (m *Machine) Has(addr netip.Addr) (bool, error) {
+	return slices.ContainsFunc(m.Addresses(), func(p announce.Placement) bool { return p.Addr == addr }), nil
+}
+
+func (d *devices) placed() []announce.Placement {
+	s, _ := d.Observe()
 	return slices.Collect(maps.Keys(s.Placed))
 }

@@ -35,7 +35,7 @@ type Machine struct {
 	Dir      string // shared with the other machines
 	Registry *Registry
 	Log      *slog.Logger
-	// Switch joins the machines' public links. Without one, the machine holds no floating address.
+	// Switch joins the machines' public links. Without one, the machine holds no floating address, and has no LAN.
 	Switch *Switch
 	Gossip gossip.Tuning
 	// WireGuard is set if the machine can encrypt. Once the cluster has keys, a running agent notices it after 15 s.
@@ -48,6 +48,7 @@ type Machine struct {
 	ports     *ingresstest.Fake
 	proxy     *proxy
 	devices   *devices
+	lan       *lanDevices
 	ready     chan struct{} // gets a value when an agent has opened its sockets
 	stopAgent func() error  // nil: no agent runs
 }
@@ -104,7 +105,7 @@ func (m *Machine) equip(cfg *agent.Config) {
 	cfg.Runtime, cfg.Images = m.leased, m.images
 	m.ports, m.proxy, m.devices = ingresstest.NewFake(), &proxy{socket: m.DataDir() + "-proxy.sock"}, newDevices(m.Addr, m.Switch)
 	cfg.Ingress, cfg.Overlay = m.ports, egressLinks{cfg.Overlay, m.ports}
-	cfg.Backends, cfg.Outside = &translations{}, outside
+	cfg.Backends, cfg.Outside = &translations{}, m.outside()
 	cfg.Proxy, cfg.Gossip = m.proxy.machine(), m.Gossip
 	cfg.EncryptionPort, cfg.WireGuard = spec.DefaultEncryptionPort, func() error {
 		if !m.WireGuard.Load() {
@@ -113,8 +114,9 @@ func (m *Machine) equip(cfg *agent.Config) {
 		return nil
 	}
 	cfg.WireGuardInstalled = cfg.WireGuard
-	if m.Switch != nil {
-		cfg.Addresses.Kernel = m.devices
+	if m.lan = newLANDevices(m.devices); m.Switch != nil {
+		cfg.Addresses.Kernel, cfg.LAN = m.devices, m.lan
+		m.Switch.machines.Store(m.lan, nil)
 	}
 	cfg.DockerSocket, cfg.Docker = m.DockerSocket(), dockerapi.New(client.New(cfg.Socket), cfg.Version, cfg.Log)
 	cfg.DockerFor = agent.DockerServers{
@@ -139,6 +141,9 @@ func (m *Machine) StopAgent() error {
 func (m *Machine) PowerOff() error {
 	if m.node == nil {
 		return nil
+	}
+	if m.Switch != nil {
+		m.Switch.machines.Delete(m.lan)
 	}
 	err := errors.Join(m.address("delete"), m.StopAgent(), m.programs.powerOff())
 	m.node = nil

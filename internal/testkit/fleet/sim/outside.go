@@ -19,21 +19,38 @@ var (
 	}
 )
 
-// outside is the network beyond the cluster. It sends no packet.
-var outside = backends.Network{
-	Dial: func(_ context.Context, to netip.AddrPort) (net.Conn, error) {
-		if !servers.Contains(to.Addr()) {
-			return nil, syscall.ECONNREFUSED
+// Serve starts or stops a further server outside of the cluster.
+func (s *Switch) Serve(at netip.AddrPort, on bool) {
+	if on {
+		s.servers.Store(at, nil)
+	} else {
+		s.servers.Delete(at)
+	}
+}
+
+// outside returns the network beyond the cluster. It sends no packet.
+func (m *Machine) outside() backends.Network {
+	accepts := func(to netip.AddrPort) (ok bool) {
+		if m.Switch != nil {
+			_, ok = m.Switch.servers.Load(to)
 		}
-		client, server := net.Pipe()
-		return client, server.Close()
-	},
-	Lookup: func(_ context.Context, host string) ([]netip.Addr, error) {
-		if hosts[host] == nil {
-			return nil, &net.DNSError{Name: host, Err: "no such host", IsNotFound: true}
-		}
-		return hosts[host], nil
-	},
+		return ok || servers.Contains(to.Addr())
+	}
+	return backends.Network{
+		Dial: func(_ context.Context, to netip.AddrPort) (net.Conn, error) {
+			if !accepts(to) {
+				return nil, syscall.ECONNREFUSED
+			}
+			client, server := net.Pipe()
+			return client, server.Close()
+		},
+		Lookup: func(_ context.Context, host string) ([]netip.Addr, error) {
+			if hosts[host] == nil {
+				return nil, &net.DNSError{Name: host, Err: "no such host", IsNotFound: true}
+			}
+			return hosts[host], nil
+		},
+	}
 }
 
 // translations implements backends.Kernel.

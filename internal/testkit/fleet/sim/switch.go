@@ -10,7 +10,9 @@ import (
 
 // Switch passes each frame to all other machines. The zero value has no links.
 type Switch struct {
-	links sync.Map // its keys are *link
+	links    sync.Map // its keys are *link
+	machines sync.Map // its keys are the *lanDevices of those that are on
+	servers  sync.Map // its keys are the netip.AddrPort that accept connections
 }
 
 type link struct {
