@@ -60,7 +60,7 @@ func (p *Plan) Deploy(ctx context.Context, o DeployOptions) ([]*shoalv1.Service,
 	}
 	d := &deployment{Plan: p, DeployOptions: o, removed: map[string]bool{}}
 	if err := d.prepare(ctx); err != nil {
-		return nil, joined(err)
+		return nil, partial(joined(err), len(d.removed))
 	}
 	units, names := d.units()
 	watch := p.c.Watch(&shoalv1.WatchRequest{Services: names})
@@ -72,7 +72,7 @@ func (p *Plan) Deploy(ctx context.Context, o DeployOptions) ([]*shoalv1.Service,
 	} else if len(left) > 0 {
 		err = errors.Join(err, fmt.Errorf("not pruned, because the deploy failed: %s", spec.Few(left)))
 	}
-	return changed, joined(err)
+	return changed, partial(joined(err), len(d.removed))
 }
 
 func (d *deployment) say(ch Change) {

@@ -39,3 +39,19 @@ func joined(errs ...error) error {
 	maps.Copy(out.Meta(), first.Meta())
 	return out
 }
+
+// partialError is the error of a deploy or a removal that has removed services.
+type partialError struct{ error }
+
+func (e partialError) Unwrap() error { return e.error }
+
+// partial marks an error if services were removed before it.
+func partial(err error, removed int) error {
+	if err == nil || removed == 0 {
+		return err
+	}
+	return partialError{err}
+}
+
+// IsPartial reports whether [Delete] or [Plan.Deploy] had removed services when it failed.
+func IsPartial(err error) bool { return errors.As(err, &partialError{}) }

@@ -73,7 +73,7 @@ func Delete(ctx context.Context, c *client.Client, stack string, wait bool, say 
 	if !found {
 		return fmt.Errorf("%w: %s", ErrNothing, stack)
 	}
-	return joined(errs...)
+	return partial(joined(errs...), len(gone))
 }
 
 // endPatience is how long after its grace period a task may still be ending.

@@ -69,7 +69,7 @@ many others of its service are down (--update-parallelism).`,
 			}
 			if availability == spec.AvailabilityDrain && !detach {
 				if err := awaitAddresses(cmd.Context(), c, resp.Msg.GetNode().GetName()); err != nil {
-					return err
+					return cli.PendingError{Err: err}
 				}
 				awaitClients(cmd.Context(), c, resp.Msg.GetNode())
 			}

@@ -158,7 +158,7 @@ func deploy(ctx context.Context, c *cli.Env, plan *stack.Plan, o stack.DeployOpt
 		converge.WarnOfScaling(ctx, c, s)
 	}
 	switch {
-	case err != nil && len(changed) > 0:
+	case err != nil && len(changed) > 0, stack.IsPartial(err):
 		return cli.PendingError{Err: err}
 	case err == nil && !quiet && !o.Detach && !plan.Changed():
 		fmt.Fprintln(c.Out, "Nothing has changed")

@@ -41,6 +41,9 @@ func stackRm(c *cli.Env) *cobra.Command {
 					fmt.Fprintln(c.Err, output.Capital(err.Error()))
 					continue
 				}
+				if stack.IsPartial(err) {
+					err = cli.PendingError{Err: err}
+				}
 				errs = append(errs, err)
 			}
 			return errors.Join(errs...)

@@ -65,7 +65,7 @@ func backends(g *generator) {
 	name, s := g.service(Stateless)
 	end := func() { g.admin("svc rollback %s", name) }
 	if s.Role == Stateless && !g.oneIn(3) {
-		g.admin("svc update --backend-add=%s --replicas=0 --stop-grace-period=1s %s", first, name)
+		g.admin("svc update --backend-add=%s --replicas=0 %s", first, name)
 	} else {
 		network := Owner(name) + "_default"
 		name, end = fmt.Sprint("ops_outside", g.nextRelease()), func() { g.admin("svc rm %s", name) }

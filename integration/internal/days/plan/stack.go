@@ -77,19 +77,22 @@ services:
 		if v.StopFirst {
 			policy += ", order: stop-first"
 		}
-		var resources, route string
+		var resources, more string
+		if v.Role == Stateless { // backends that it replaces drain for so long
+			more = "    stop_grace_period: 1s\n"
+		}
 		if s.Reserves {
 			resources = `, resources: {reservations: {cpus: "0.1"}}`
 		}
 		if s.Routed {
-			route = fmt.Sprintf("    x-routes: [\"http://%s.test/%s:80\"]\n", s.Team, v.Role)
+			more += fmt.Sprintf("    x-routes: [\"http://%s.test/%s:80\"]\n", s.Team, v.Role)
 		}
 		b = fmt.Appendf(b, `  %s:
     <<: *app
     environment: {<<: *env, ROLE: %s, RELEASE: r%d%s}
     volumes: ["%s:/witness:ro"%s]
     deploy: {replicas: %d, restart_policy: {delay: 100ms}, update_config: {%s}, rollback_config: {%[8]s}%s}
-%s`, name, v.Role, v.Release, env, WitnessDir, volume, v.Replicas, policy, resources, route)
+%s`, name, v.Role, v.Release, env, WitnessDir, volume, v.Replicas, policy, resources, more)
 	}
 	if s.Encrypted {
 		b = append(b, "networks: {default: {driver_opts: {encrypted: \"\"}}}\n"...)

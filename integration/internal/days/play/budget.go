@@ -39,7 +39,8 @@ func (t *turn) checkUndisturbed() {
 		return
 	}
 	for _, m := range t.now.stops {
-		if was := t.before.services[m.service]; !was.updating() && !was.paused() && len(was.pending()) == 0 {
+		// A single writer stops if the managers are slow to come back.
+		if was := t.before.services[m.service]; was.GetStale() == 0 && len(was.pending()) == 0 && !was.GetSpec().GetTask().GetSingleWriter() {
 			t.report("5/disturbed", m.service, nil, "%s was stopped", m.program)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -45,8 +46,11 @@ func (t *turn) checkDoctor() {
 		doubtful = append(doubtful, "managers: ")
 	}
 	for name, a := range t.now.addresses {
-		if !t.now.anyNode(func(node string) bool { return t.now.mayHold(node, a) }) {
+		switch len(where(slices.Collect(maps.Keys(t.now.nodes)), func(node string) bool { return t.now.mayHold(node, a) })) {
+		case 0:
 			wrong = append(wrong, name)
+		case 1:
+			doubtful = append(doubtful, name) // no node can take over
 		}
 	}
 	for name, v := range t.now.services {

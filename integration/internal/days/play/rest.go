@@ -35,7 +35,9 @@ func (t *turn) checkRest() {
 		if gone := strings.HasPrefix(want.image, "sha256:") && !t.now.images[want.image]; gone && v.short() && t.off == "" {
 			t.report("4/image-gone", name, facts{"retagged": t.done["image load"] || t.done["image tag"], "pruned": t.done["image prune"]}, "no node has its image %s", v.Spec.Task.Container.Image)
 		}
-		if v.updating() && t.now.images[want.image] && len(v.pending()) == 0 {
+		// Replicas that backends replace go on until one of those is up.
+		replaced := v.GetOutside().GetKeepsReplicas() && len(t.serversUp(v)) == 0
+		if v.updating() && t.now.images[want.image] && len(v.pending()) == 0 && !replaced {
 			t.report("3/update-hangs", name, nil, "%s", v.UpdateStatus.Message)
 		}
 		for _, p := range v.programs {
@@ -43,7 +45,7 @@ func (t *turn) checkRest() {
 				t.report("3/not-removed", name, nil, "%s runs without a task", p)
 			}
 		}
-		if !v.GetOutside().GetKeepsReplicas() || len(t.serversUp(v)) > 0 {
+		if !replaced {
 			t.checkReplicas(name, v)
 		}
 	}
