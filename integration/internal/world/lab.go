@@ -40,7 +40,8 @@ func Lab(ctx context.Context, nodes int) (_ *World, err error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := lab.Up(ctx, lab.Options{Name: name, Nodes: nodes, Managers: nodes, Containers: true, Binary: filepath.Join(binaries, "shoal")})
+	l, err := lab.Up(ctx, lab.Options{Name: name, Nodes: nodes, Managers: nodes, Containers: true, Cards: lab.CardsVirtio,
+		Binary: filepath.Join(binaries, "shoal")})
 	if err != nil {
 		release()
 		return nil, err
@@ -84,7 +85,7 @@ func (m labMachine) StopAgent() error     { return m.lab.KillAgent(m.node.Name) 
 func (m labMachine) PowerOff() error {
 	m.power.Lock()
 	defer m.power.Unlock()
-	return m.lab.Kill(m.ctx, m.node.Name)
+	return m.lab.PowerCut(m.ctx, m.node.Name)
 }
 
 func (m labMachine) Has(addr netip.Addr) (has bool, _ error) {
