@@ -43,6 +43,26 @@ func TestReplicaRestartsAfterBoot(t *testing.T) {
 	}
 }
 
+func TestReplacementWaitsForARestartedReplica(t *testing.T) {
+	t.Parallel()
+	b := booted(t, replica(nil), replica(nil), "")
+	b.await("start t1")
+	b.listens("t1", true)
+	b.await("t1: running")
+
+	// The managers have got a report from before the restart.
+	ended, next := unwantedTask(replica(nil)), replica(nil)
+	ended.Status = spec.TaskStatus{State: spec.TaskFailed, Released: true}
+	next.ID = "t2"
+	open := b.gate("release t1")
+	defer open()
+	b.give(true, next, ended)
+	b.await("t2: preparing waits for the end of the replica that it replaces")
+	b.never("create t2")
+	open()
+	b.await("start t2")
+}
+
 func TestReplicaStaysDownAfterBoot(t *testing.T) {
 	t.Parallel()
 	writer, reported := replica(nil), replica(nil)

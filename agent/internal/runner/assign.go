@@ -14,6 +14,7 @@ import (
 func (m *Tasks) Assign(self string, assigned []spec.Task, fresh bool) {
 	named := map[string]bool{}
 	rewired := false
+	var added []spec.Task
 	for _, t := range assigned {
 		if t.Node != self {
 			continue
@@ -26,8 +27,11 @@ func (m *Tasks) Assign(self string, assigned []spec.Task, fresh bool) {
 		}
 		m.mu.Unlock()
 		if r == nil && (!t.Status.Released || t.Unstarted()) {
-			m.start(t, nil, nil)
+			added = append(added, t)
 		}
+	}
+	for _, t := range added { // only now, because a replica reads what has become of the one before it
+		m.start(t, nil, nil)
 	}
 	if rewired {
 		m.node.Publish()

@@ -77,7 +77,7 @@ func (r *runner) live(ctx context.Context, found *runtime.Status) error {
 		r.set(func() { r.status = t.Status })
 		return nil
 	case found == nil || found.State == runtime.Created:
-		if r.cancelled() {
+		if r.awaitRestarted(ctx); ctx.Err() != nil || r.cancelled() {
 			return nil
 		}
 		r.state(spec.TaskPreparing, noCause)

@@ -90,6 +90,33 @@ func (r *runner) restartAlone(ctx context.Context) bool {
 	return false
 }
 
+// awaitRestarted waits until an earlier replica of the task's slot has stopped, if the managers take it for released.
+// That happens if a report of its end reaches them after its node has restarted it. The wait ends with that replica's
+// grace period.
+func (r *runner) awaitRestarted(ctx context.Context) {
+	for said := false; r.followsRestarted() && r.unwanted() == "" && ctx.Err() == nil; said = true {
+		if !said {
+			r.state(spec.TaskPreparing, cause.New(cause.WaitsForOld))
+		}
+		r.waitWanted(ctx, pauseFirst)
+	}
+}
+
+func (r *runner) followsRestarted() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.task.Service == "" {
+		return false
+	}
+	for _, o := range r.runners {
+		if o != r && o.task.Service == r.task.Service && o.task.Slot == r.task.Slot &&
+			o.task.Desired != spec.DesiredRunning && o.task.Status.Released && !o.status.Released {
+			return true
+		}
+	}
+	return false
+}
+
 // again tells whether a program that ended is started again in its place, by its task's
 // own policy.
 func (r *runner) again(st runtime.Status) bool {
