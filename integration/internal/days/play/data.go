@@ -130,10 +130,7 @@ func (t *turn) checkWriters() {
 		for _, o := range m.others {
 			asked := o.service == m.service && o.slot != m.slot || o.role == plan.Job || m.role == plan.Job
 			if m.locked && o.writes() && o.volume == m.volume && o.node == m.node && !asked && !t.now.shared(m.volume) {
-				// The other one is the slot's earlier task, which its node has started again in this step.
-				again := o.service == m.service && o.task != m.task && t.before.services[o.service].task(o) != nil &&
-					slices.ContainsFunc(t.now.starts, func(s moment) bool { return s.task == o.task })
-				t.report("2/two-writers", m.service, facts{"renamed": o.service != m.service, "restarted-in-place": again}, "%s started while %s had %s open", m.program, o, m.volume)
+				t.report("2/two-writers", m.service, facts{"renamed": o.service != m.service}, "%s started while %s had %s open", m.program, o, m.volume)
 			}
 		}
 	}
