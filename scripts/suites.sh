@@ -68,7 +68,7 @@ suite_days() {
 
 # --- Tests on this machine's kernel
 
-suite_unit() { plain units unit -short; }
+suite_unit() { plain compile compile_units && plain units unit -short; }
 
 # The short tests with the race detector, and the labs whose agents have it. It would only slow down packages without
 # goroutines and locks, those that only compute, and the tests that read the manual. They have it in unit-long.
