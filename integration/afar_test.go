@@ -17,11 +17,11 @@ import (
 // The requests have all sizes, and the task sends them by TCP and by UDP.
 func (s site) fromAfar(service, network string, ports ...string) {
 	s.Helper()
-	s.fromAfarAt(service, network, 9000, ports...)
+	s.fromAfarAt(s.fair, service, network, 9000, ports...)
 }
 
-// fromAfarAt is fromAfar for a whoami with another UDP port.
-func (s site) fromAfarAt(service, network string, udpPort int, ports ...string) {
+// fromAfarAt is fromAfar with another check of the answers, or for a whoami with another UDP port.
+func (s site) fromAfarAt(check func(string, load, int), service, network string, udpPort int, ports ...string) {
 	s.Helper()
 	replicas := s.running(service)
 	if len(replicas) == 0 {
@@ -40,11 +40,11 @@ func (s site) fromAfarAt(service, network string, udpPort int, ports ...string) 
 	out := s.ok("node1", "shoal run --rm --node %s --network %s -- sh -ec '%[3]s http://%[4]s/; %[3]s udp://%[4]s:%[5]d'",
 		far, network, fmt.Sprintf("%s/load -sizes -n %d -timeout %s", bin, 10*len(replicas), slow(5*time.Second)), service, udpPort)
 	byTCP, byUDP, _ := strings.Cut(out, "\n")
-	s.fair(service+" from a task on "+far, s.parseLoad(byTCP), len(replicas))
-	s.fair(service+" by UDP from a task on "+far, s.parseLoad(byUDP), len(replicas))
+	check(service+" from a task on "+far, s.parseLoad(byTCP), len(replicas))
+	check(service+" by UDP from a task on "+far, s.parseLoad(byUDP), len(replicas))
 	for _, port := range ports {
 		l := s.outsideLoad("-n", "30", "http://"+s.addrOf(far)+":"+port+"/")
-		s.fair(service+" at port "+port+" of "+far, l, len(replicas))
+		check(service+" at port "+port+" of "+far, l, len(replicas))
 	}
 }
 

@@ -375,14 +375,19 @@ func (s site) inTask(task, args string, a ...any) load {
 	return s.parseLoad(s.ok("node1", "shoal exec %s %s/load -sizes %s", task, bin, fmt.Sprintf(args, a...)))
 }
 
+// reachedAll wants no failure, and answers from n servers.
+func (s site) reachedAll(what string, l load, n int) {
+	s.Helper()
+	if l.Failed > 0 || l.OK == 0 || len(l.Hosts) != n {
+		s.Errorf("%s: %d of %d failed (%v), %d servers of %d: %v", what, l.Failed, l.Requests, l.Errors, len(l.Hosts), n, l.Hosts)
+	}
+}
+
 // fair wants no failure, and each of n servers to have had its share: max/min at
 // most 1.3.
 func (s site) fair(what string, l load, n int) {
 	s.Helper()
-	if l.Failed > 0 || l.OK == 0 || len(l.Hosts) != n {
-		s.Errorf("%s: %d of %d failed (%v), %d servers of %d: %v", what, l.Failed, l.Requests, l.Errors, len(l.Hosts), n, l.Hosts)
-		return
-	}
+	s.reachedAll(what, l, n)
 	lo, hi := l.OK, 0
 	for _, c := range l.Hosts {
 		lo, hi = min(lo, c), max(hi, c)

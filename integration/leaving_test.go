@@ -104,14 +104,16 @@ func TestAPortMovesToAnotherNetwork(t *testing.T) {
 	for _, n := range nodes {
 		stops = append(stops, s.startLoad(ipvsRoute{name: n, client: s.outsideNetns(), url: "http://" + s.addrOf(n) + ":8080/"}, "-rate", "60"))
 	}
-	s.fromAfar("web", "first")
+	// The port's requests take turns of the same virtual IP, so a task's own don't alternate.
+	reach := func(network string) { s.fromAfarAt(s.reachedAll, "web", network, 9000) }
+	reach("first")
 	st := &timeline{site: s}
 	st.run("shoal net disconnect first web")
-	s.fromAfar("web", "second")
+	reach("second")
 	st.run("shoal svc update --network-rm second --network-add third web")
-	s.fromAfar("web", "third")
+	reach("third")
 	st.run("shoal svc rollback web")
-	s.fromAfar("web", "second")
+	reach("second")
 	for i, stop := range stops {
 		st.lostNothing(nodes[i], stop(), 10)
 	}

@@ -239,7 +239,7 @@ func TestAServerMayHavePort53(t *testing.T) {
 	s.ok("node2", "shoal run -d --name c --network app -- sleep 1000")
 	s.fair("udp", s.inTask("c", "-n 20 udp://dns:53"), 1)
 	s.fair("tcp", s.inTask("c", "-n 20 tcp://dns:53"), 1)
-	s.fromAfarAt("dns", "app", 53)
+	s.fromAfarAt(s.fair, "dns", "app", 53)
 	// And still resolves names itself.
 	x := s.running("dns")[0]
 	s.fair("its own resolver", s.inTask(x.Name, "-n 5 http://dns/"), 1)
