@@ -411,6 +411,28 @@ func TestForwarderLostCreation(t *testing.T) {
 	}
 }
 
+func TestAJoinOutlastsAChangeOfTheLeader(t *testing.T) {
+	t.Parallel()
+	leader := newCluster(t, 1)[0]
+	var calls atomic.Int32
+	handler := leader.mgr.Handler()
+	leader.fwd.mu.Lock()
+	leader.fwd.handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if calls.Add(1) > 1 {
+			handler.ServeHTTP(w, r)
+			return
+		}
+		handler.ServeHTTP(httptest.NewRecorder(), r)
+		_ = connect.NewErrorWriter().Write(w, r, errLeftOpen(raft.ErrLeadershipLost))
+	})
+	leader.fwd.mu.Unlock()
+	worker := newNode(t, "worker", spec.RoleWorker)
+	worker.start()
+	if got := join(t, leader, worker).GetNode().GetNumber(); got != 2 || calls.Load() != 2 {
+		t.Errorf("the second node has number %d after %d calls", got, calls.Load())
+	}
+}
+
 // TestForwarderOutlastsAFrozenLeader: a leader whose process is stopped takes connections
 // and never answers. The time that it takes to see that is none in which no leader
 // could be found.

@@ -89,7 +89,7 @@ var table = map[string]Call{
 
 	"Control/AcceptInvitation": {Joiners, small, nobody, "login", Audited | NodeRetries},
 	"Control/Adopt":            {Self, unlimited, nobody, "node join", Audited},
-	"Control/JoinNode":         {Joiners, small, nobody, "node join", Audited | Tolerant},
+	"Control/JoinNode":         {Joiners, small, nobody, "node join", Audited | NodeRetries | Tolerant},
 	"Control/LeaveNode":        {Self, normal, nobody, "node leave", Audited | Tolerant},
 	"Control/ChangeOwnTask":    {Self, normal, nobody, "task change", Audited},
 

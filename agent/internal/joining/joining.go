@@ -81,7 +81,7 @@ func Explain(remote string, err error) error {
 	case errors.As(err, &handshake):
 		return connect.NewError(connect.CodeFailedPrecondition,
 			fmt.Errorf("%s responds, but isn't a manager of a cluster: %w", remote, handshake.Err))
-	case connect.CodeOf(err) == connect.CodeUnavailable:
+	case connect.CodeOf(err) == connect.CodeUnavailable && !connect.IsWireError(err):
 		_, port, _ := net.SplitHostPort(remote)
 		return connect.NewError(connect.CodeUnavailable,
 			fmt.Errorf("no manager answers at %s: check the address, and that port %s/tcp is open to this node: %w", remote, port, err))

@@ -1,8 +1,11 @@
 package joining
 
 import (
+	"errors"
 	"strings"
 	"testing"
+
+	"connectrpc.com/connect"
 )
 
 func TestManagerAddr(t *testing.T) {
@@ -18,6 +21,17 @@ func TestManagerAddr(t *testing.T) {
 		if got, err := ManagerAddr(in); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %s, %v, want %q", in, got, err, want)
 		}
+	}
+}
+
+func TestExplainBlamesThePortOnlyIfNobodyAnswers(t *testing.T) {
+	refused := connect.NewError(connect.CodeUnavailable, errors.New("connection refused"))
+	if got := Explain("192.0.2.1:2377", refused).Error(); !strings.Contains(got, "port 2377/tcp") {
+		t.Errorf("without an answer: %s", got)
+	}
+	answer := connect.NewWireError(connect.CodeUnavailable, errors.New("the cluster has no leader"))
+	if got := Explain("192.0.2.1:2377", answer).Error(); got != answer.Error() {
+		t.Errorf("with a manager's answer: %s", got)
 	}
 }
 
