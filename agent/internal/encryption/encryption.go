@@ -172,7 +172,7 @@ func (s *Status) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	case !ok && s.cfg.Keys().On() && (needed(n) || s.all()):
 		r.Add("encryption", doctor.Warn(text, ""))
 		return
-	case s.cfg.Unheard == nil || !ok:
+	case !ok:
 		r.Add("encryption", doctor.OK(text))
 		return
 	}
