@@ -42,7 +42,7 @@ setup: ## install the Debian packages that are missing
 check: ## gofmt, vet and unit tests for the packages that have changed, and the scenarios; no lab, no guest
 	@scripts/test check
 
-test: ## a short test of each feature: scenarios, end to end, unit, virtual machine; one summary
+test: ## unit tests, scenarios, a lab of three nodes, and a guest with IPVS; one summary
 	@scripts/test
 
 test-all: ## every suite; fails if a test ran in none
@@ -84,7 +84,7 @@ test-fuzz: ## every fuzz target with new inputs (FUZZTIME=10m for each)
 test-e2e: ## the built binary on several nodes
 	@scripts/test e2e
 
-test-vm: ## what needs IPVS, in a QEMU guest
+test-vm: ## what needs IPVS or other modules, in QEMU guests
 	@scripts/test vm
 
 test-advised: ## rules, encryption and IPVS with a floating address, routes, egress and a canary, in a guest

@@ -115,7 +115,10 @@ func (s canarySite) promotes(flags, reason string) {
 
 // TestCanary: a canary has its share as soon as the command returns, and neither a rollback nor a promotion loses a
 // request.
-func TestCanary(t *testing.T) { shared(t).withCanaryService(3, "").byHand() }
+func TestCanary(t *testing.T) {
+	s := shared(t)
+	s.withCanaryService(3, "").byHand()
+}
 
 // TestCanaryIPVS is TestCanary with IPVS, and without balancing in sockets.
 func TestCanaryIPVS(t *testing.T) {

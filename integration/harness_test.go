@@ -1,7 +1,7 @@
 // Package integration tests the built binary as a user meets it: on several
 // nodes of a lab, by its command line, with real traffic.
 //
-// Most tests share one lab of three nodes and remove what they made; those that
+// Many tests share one lab of three nodes and remove what they made; those that
 // break nodes have a lab of their own. SHOAL_BIN names a directory with the
 // binaries (make build); without it they are built. SHOAL_TEST_VM=1 says that
 // the tests run in the virtual machine, on IPVS, where everything is slower.

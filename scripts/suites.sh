@@ -19,15 +19,16 @@ suite_check() {
 }
 
 # "make test". It compiles in one way only. End-to-end tests mostly wait, so the other suites run beside them.
+# CI adds the other parts, e2e:own and vm:rest.
 suite_short() {
   passes=$(scripts/changed --tree)
   scripts/setup vm || return
   beside beside_e2e
-  in_turn build_e2e && suite_e2e && finish
+  in_turn build_e2e && suite_e2e shared && finish
 }
 beside_e2e() {
   in_turn true # waits for build_e2e, whose packages the others reuse
-  beside suite_vm # a guest is one long job for one core, so it must not come last
+  beside suite_vm ipvs # a guest is one long job for one core, so it must not come last
   suite_scenarios
   renice -n 5 -p $BASHPID >/dev/null
   suite_unit || check unit false
@@ -138,14 +139,20 @@ go_fuzz() { GODEBUG=fuzzseed=$SHOAL_SEED go_test "$1" "$2" -fuzz "$2" -fuzztime 
 # Plants faults in the data plane, the mesh and the rights: see scripts/mutants.
 suite_mutants() { finish; SHOAL_SEED=$seed check mutants scripts/mutants; }
 
-# Three tests at a time: those that share a lab one after the other, and two with labs of their own beside them.
+# e2e:shared runs the tests that share one lab, one after the other. e2e:own runs those with labs of their own, three at a time.
 suite_e2e() {
   build_e2e || return
-  local own
-  own="^($(tests_calling 't.Parallel()' integration/*_test.go | paste -sd'|'))\$"
-  beside e2e e2e "$own" -test.short -test.parallel 2
-  e2e e2e . -test.short -test.skip "$own" -test.parallel 1
-  finish 1
+  local part shared parallel
+  shared=$(tests_calling 's := shared(t)' integration/*_test.go | paste -sd'|')
+  parallel=$(tests_calling 't.Parallel()' integration/*_test.go | paste -sd'|')
+  for part in ${1:-shared own}; do case $part in
+    shared) e2e e2e "^($shared)\$" -test.short -test.parallel 1;;
+    own)
+      beside e2e e2e "^($parallel)\$" -test.short -test.parallel 2
+      e2e e2e . -test.short -test.skip "^($shared|$parallel)\$" -test.parallel 1
+      finish 1;;
+    *) echo "test: unknown part e2e:$part: use shared or own" >&2; return 1;;
+  esac; done
 }
 
 # The files of integration, by the topic of their long tests. The topic "other" has all other files.
@@ -234,13 +241,16 @@ tests_calling() {
 # --- Tests in QEMU guests, for what this machine's kernel may lack: IPVS, SCTP, its own WireGuard, NFS and AppArmor.
 # A job is DIRECTORY:TESTS[:SUBTESTS]. TESTS are names, a pattern with [], or nothing for all. SUBTESTS is a pattern.
 
+# vm:ipvs runs a cluster with IPVS, and vm:rest what needs the other modules.
 suite_vm() {
-  guests vm \
-    'integration:TestFirstLight TestPublishedPort' \
-    -- \
-    'integration:TestEncryptedTraffic' \
-    'vip/nft:TestConformance:^traffic$/^sctp' \
-    'runtime/volume:TestNFS TestCIFS'
+  local ipvs='integration:TestFirstLight TestPublishedPort'
+  local rest=('integration:TestEncryptedTraffic' 'vip/nft:TestConformance:^traffic$/^sctp' 'runtime/volume:TestNFS TestCIFS')
+  case ${1:-} in
+    '') guests vm "$ipvs" -- "${rest[@]}";;
+    ipvs) guests vm "$ipvs" --;;
+    rest) guests vm "${rest[0]}" -- "${rest[@]:1}";;
+    *) echo "test: unknown part vm:$1: use ipvs or rest" >&2; false;;
+  esac
 }
 
 # What production.md advises, on IPVS, and the scenes of both data paths. CI runs it for each change of the data plane.
