@@ -49,6 +49,9 @@ func Import(ctx context.Context, dir string, r io.Reader) error {
 		if errors.Is(err, io.EOF) && count.n-before < 1024 {
 			err = io.ErrUnexpectedEOF // two empty blocks are the end
 		}
+		if errors.Is(err, io.EOF) && before == 0 {
+			return fmt.Errorf("%w: it begins with zeros, as after a crash or a failed download: use another copy", ErrArchive)
+		}
 		if errors.Is(err, io.EOF) {
 			break
 		}
@@ -66,7 +69,7 @@ func Import(ctx context.Context, dir string, r io.Reader) error {
 			return err
 		}
 	}
-	if _, err := io.Copy(io.Discard, in); err != nil { // who sends it wants to get rid of it
+	if err := checkEnd(in, count.n); err != nil {
 		return err
 	}
 	// What is made in a directory changes its times.
