@@ -234,6 +234,9 @@ func TestExportThaws(t *testing.T) {
 	}
 	s.fails("node1", "no room for a temporary copy", "shoal volume export -o %s/x.tar data", t.TempDir())
 	clean("a full disk")
+	docker.must("pause one two")
+	export("warning: the node has no room")
+	docker.must("unpause one two")
 	if r := s.on("node1", "bash", "-c", "shoal volume export --no-pause data > /dev/null"); r.code != 0 || !strings.Contains(r.err, "may be inconsistent: one, two") {
 		t.Errorf("--no-pause: exit status %d, %q", r.code, r.err)
 	}

@@ -27,10 +27,13 @@ const (
 	// startWait is how long an export waits for a writer that is being started.
 	startWait  = time.Minute
 	retryEvery = 100 * time.Millisecond
+
+	noPause = "add --no-pause for an archive that may be inconsistent"
 )
 
 var (
 	errDisturbed = errors.New("its writers were started, stopped or sent a signal during each pause: try again later")
+	errNoRoom    = errors.New("the node has no room for a temporary copy")
 	errStarting  = errors.New("a task that writes to it is still being started: try again later")
 )
 
@@ -60,8 +63,8 @@ func (e *Export) Run(ctx context.Context, out io.Writer) error {
 	uses := e.Store.Uses(v.Name)
 	if writers := e.writers(ctx, v); e.NoPause || !slices.ContainsFunc(writers, Task.active) {
 		err = e.direct(ctx, v, writers, uses, out)
-	} else {
-		err = e.staged(ctx, v, release, out)
+	} else if err = e.staged(ctx, v, release, out); errors.Is(err, errNoRoom) {
+		err = e.unchanged(ctx, v, err, out)
 	}
 	if err != nil {
 		return fmt.Errorf("export volume %s: %w", v.Name, err)
@@ -69,7 +72,7 @@ func (e *Export) Run(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// staged writes the archive from a copy. It calls release when it no longer needs the volume.
+// staged writes the archive from a copy. It calls release when it has that copy.
 func (e *Export) staged(ctx context.Context, v volume.Volume, release func(), out io.Writer) error {
 	dir, remove, err := e.Store.Scratch()
 	if err != nil {
@@ -83,7 +86,9 @@ func (e *Export) staged(ctx context.Context, v volume.Volume, release func(), ou
 	paused := pauses{}
 	mirror := treesync.NewMirror(v.Path, dir)
 	err = errors.Join(e.copy(ctx, v, mirror, &paused), mirror.Close())
-	release()
+	if err == nil {
+		release()
+	}
 	if len(paused.tasks) > 0 {
 		if failed := e.Note(paused.String()); err == nil {
 			err = failed
@@ -107,10 +112,9 @@ func isShared(v volume.Volume) bool {
 
 // explained adds the ways on to an error of the copy.
 func explained(err error) error {
-	const noPause = "add --no-pause for an archive that may be inconsistent"
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return fmt.Errorf("it is in use, and the node has no room for a temporary copy: %w. Make room, stop its writers, or %s", err, noPause)
+		return fmt.Errorf("%w: %w", errNoRoom, err)
 	case errors.Is(err, context.Canceled), errors.Is(err, errDisturbed), errors.Is(err, errStarting):
 		return err
 	}

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -36,9 +38,11 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-func newNode(t *testing.T) *node {
+func newNode(t *testing.T) *node { return newNodeIn(t, t.TempDir()) }
+
+func newNodeIn(t *testing.T, dir string) *node {
 	n := &node{t: t, onFreeze: func() bool { return true }}
-	store := &volume.Store{Dir: t.TempDir()}
+	store := &volume.Store{Dir: dir}
 	v, _, err := store.Create("pg", nil, "")
 	must(t, err)
 	n.dir = v.Path
@@ -145,5 +149,45 @@ func TestChangeDuringAnExportWithoutWriters(t *testing.T) {
 		if (err != nil) != byTask || errors.Is(refused, volume.ErrArchive) != byTask || (len(n.said) == 0) != byTask || len(n.frozen) > 0 {
 			t.Errorf("by a task: %t: export: %v, import: %v, said %q", byTask, err, refused, n.said)
 		}
+	}
+}
+
+func TestWithoutRoomOnlyAChangeFailsTheExport(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	for name, change := range map[string]func(n *node, mapped []byte){
+		"none":           nil,
+		"a write":        func(n *node, _ []byte) { n.write("second") },
+		"a mapped write": func(_ *node, mapped []byte) { mapped[0]++ },
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := t.TempDir()
+			must(t, unix.Mount("tmpfs", disk, "tmpfs", 0, "size=10m"))
+			t.Cleanup(func() { must(t, unix.Unmount(disk, unix.MNT_DETACH)) })
+			n := newNodeIn(t, disk)
+			n.start("db", writable)
+			f, err := os.Create(filepath.Join(n.dir, "large"))
+			must(t, err)
+			_, err = f.Write(bytes.Repeat([]byte("x"), 6<<20))
+			must(t, err)
+			mapped, err := unix.Mmap(int(f.Fd()), 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+			must(t, err, f.Close())
+			t.Cleanup(func() { must(t, unix.Munmap(mapped)) })
+			mapped[0]++
+
+			var archive bytes.Buffer
+			err = n.Run(t.Context(), writerFunc(func(b []byte) (int, error) {
+				if change != nil && archive.Len() > 1<<20 {
+					change(n, mapped)
+				}
+				return archive.Write(b)
+			}))
+			row, refused := n.restored(&archive)
+			if change == nil && (err != nil || row != "first" || len(n.said) != 1) ||
+				change != nil && (!errors.Is(err, errNoRoom) || !errors.Is(refused, volume.ErrArchive)) {
+				t.Errorf("export: %v, import: %q, %v, said %q", err, row, refused, n.said)
+			}
+		})
 	}
 }

@@ -1,7 +1,9 @@
 package backup
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -45,6 +47,34 @@ func (e *Export) direct(ctx context.Context, v volume.Volume, writers []Task, us
 	if err == nil {
 		_, err = out.Write(body.end)
 	}
+	return err
+}
+
+// unchanged writes the archive from a volume whose writers run, and ends it only if no file has changed meanwhile.
+// noRoom says why there is no copy.
+func (e *Export) unchanged(ctx context.Context, v volume.Volume, noRoom error, out io.Writer) error {
+	before, err := treesync.Fingerprint(ctx, v.Path)
+	if err != nil {
+		return err
+	}
+	// A write to a mapped file can leave its times as they are, so the files are read twice.
+	body, first, second := &withoutEnd{out: out}, sha256.New(), sha256.New()
+	for _, w := range []io.Writer{io.MultiWriter(body, first), second} {
+		if err := volume.Export(ctx, v.Path, w); err != nil {
+			return err
+		}
+	}
+	after, err := treesync.Fingerprint(ctx, v.Path)
+	if err != nil {
+		return err
+	}
+	if after != before || !bytes.Equal(first.Sum(nil), second.Sum(nil)) {
+		return fmt.Errorf("its files have changed during the export, and %w. Make room, stop its writers, or %s", noRoom, noPause)
+	}
+	if err := e.Warn(fmt.Sprintf("%v, so an export of volume %s succeeds only if no file changes meanwhile", errNoRoom, v.Name)); err != nil {
+		return err
+	}
+	_, err = out.Write(body.end)
 	return err
 }
 
