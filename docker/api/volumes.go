@@ -59,19 +59,14 @@ func listVolumes(r *http.Request, c *client.Client, needs bool) (*shoalv1.Volume
 	return resp.Msg, nil
 }
 
-// checkVolumes refuses a container that would get a new volume in place of a service's on another node. It warns of
-// other volumes whose copy in use is elsewhere.
+// checkVolumes warns of a container's volumes that a service has on another node.
 func checkVolumes(ctx context.Context, c *client.Client, req *shoalv1.CreateTaskRequest) ([]string, error) {
 	names := volumehome.Named(api.ToContainer(req.GetSpec().GetContainer()))
 	places, err := volumehome.Find(ctx, c.Node, names...)
 	if err != nil {
 		return nil, err
 	}
-	warnings, err := places.Check(names)
-	if err != nil {
-		return nil, status(http.StatusConflict, "%v", err)
-	}
-	return warnings, nil
+	return places.Mismatches(names), nil
 }
 
 func (s *Server) volumeList(w http.ResponseWriter, r *http.Request) error {

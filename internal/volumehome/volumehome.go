@@ -106,16 +106,12 @@ func Named(c spec.Container) (names []string) {
 	return names
 }
 
-// Check is for a container that can run only on this node. It fails if the container would get a new, empty volume
-// in place of a service's own one, and warns of other volumes whose copy in use is elsewhere.
-func (p Places) Check(names []string) (warnings []string, _ error) {
+// Mismatches is Mismatch for the volumes of a container on this node.
+func (p Places) Mismatches(names []string) (warnings []string) {
 	for _, name := range names {
-		if away := p.Elsewhere(name, false); len(away) == 1 && len(away[0].GetWriters()) > 0 && !away[0].GetMounted() && !p.Exists(name) {
-			return nil, fmt.Errorf("%s: run the container there, or first create a separate volume of that name on %s", Describe(away), p.Self)
-		}
 		if text := p.Mismatch(name, p.Self); text != "" {
 			warnings = append(warnings, text)
 		}
 	}
-	return warnings, nil
+	return warnings
 }
