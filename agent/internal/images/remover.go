@@ -70,10 +70,10 @@ func (r *Remover) Prune(ctx context.Context, all bool, unused time.Duration, onl
 	return out, unknown
 }
 
-// Remove takes away a name of an image, or by its ID all names. It refuses if a service needs the name, or the image.
+// Remove takes away a name of an image, or by its ID all names.
 //
-// With Force it takes a tag away all the same, but a needed image stays without it. Only a forced removal by ID or digest
-// destroys a needed image, unless the request has KeepNeeded.
+// An image that a service needs loses a tag, and stays without it. Its removal by ID or digest is refused, unless the
+// request has Force and not KeepNeeded.
 func (r *Remover) Remove(ctx context.Context, req *shoalv1.ImageRemoveRequest) (out Removal, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,7 +99,8 @@ func (r *Remover) Remove(ctx context.Context, req *shoalv1.ImageRemoveRequest) (
 		ofImage = needs[image.Digest]
 	}
 	byTag := imagename.IsTag(image.Ref) && imagename.Names(image, ref)
-	refused := !force || req.GetKeepNeeded() && !byTag
+	tagger, canKeep := r.Store.(runtime.ImageTagger)
+	refused := !force && (!byTag || !canKeep) || req.GetKeepNeeded() && !byTag
 	switch users := slices.Concat(ofImage, ofName); {
 	case refused && unknown != nil:
 		return out, unknown
@@ -107,13 +108,13 @@ func (r *Remover) Remove(ctx context.Context, req *shoalv1.ImageRemoveRequest) (
 		return out, cause.Errorf(cause.InUse, "image %s is needed by %s: to remove it anyway, run 'shoal image rm --force %s'",
 			ref, imagecheck.Users(users), shortID(image))
 	}
-	if tagger, ok := r.Store.(runtime.ImageTagger); ok && byTag && last && (unknown != nil || len(ofImage) > 0) {
+	if users := slices.Concat(ofImage, ofName); canKeep && byTag && last && (unknown != nil || len(users) > 0) {
 		if err := tagger.TagImage(ctx, image.Ref, imagename.Nameless(image.Ref, image.Digest)); err != nil {
 			return out, err
 		}
 		why := "because no manager says whether a service needs it"
 		if unknown == nil {
-			why = "for " + imagecheck.Users(ofImage)
+			why = "for " + imagecheck.Users(users)
 		}
 		out.Notes = append(out.Notes, fmt.Sprintf("image %s stays without a tag %s", shortID(image), why))
 		out.Stays, ofImage = true, nil

@@ -94,8 +94,8 @@ func imageRm(c *cli.Env) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{Use: "rm IMAGE [IMAGE...]", Short: "Remove images from a node", Example: "  shoal image rm web:1.3", Aliases: []string{"remove"}, Args: cli.AtLeast(1),
 		Long: `Rm removes a name of an image, and the image with its last name. It refuses if a task uses
-the image, or if a service can still need it. With --force and a tag, a needed image loses
-the tag and stays. With --force and its ID, it is removed.`,
+the image. An image that a service can still need loses its tag, and stays. It is removed
+only with --force and its ID.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := c.NodeRef(cmd, node)
 			if err != nil {
