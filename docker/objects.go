@@ -181,7 +181,7 @@ func taskOf(w *shoalv1.Task, t spec.Task, of *shoalv1.Service, nets Networks) sw
 		out.Status.Err = t.Status.Message
 		switch why := causeof.Task(w); {
 		case state != spec.TaskFailed:
-		case why.Code == cause.NoImage:
+		case unmade(w):
 			out.Status.State = swarm.TaskStateRejected
 		case why.Code == cause.Exited: // tools look for these words
 			out.Status.Err = "task: non-zero exit (" + why.Arg(cause.ExitCode) + ")"
@@ -210,7 +210,14 @@ func HasContainer(t *shoalv1.Task) bool {
 	if !client.Ended(t) {
 		return st.GetPid() > 0 || st.GetState() == spec.TaskRunning.String() || st.GetState() == spec.TaskStopping.String()
 	}
-	return t.GetNode() != "" && st.GetState() != spec.TaskRejected.String() && causeof.Task(t).Code != cause.NoImage
+	return t.GetNode() != "" && st.GetState() != spec.TaskRejected.String() && !unmade(t)
+}
+
+// unmade reports whether a task has ended before its container was made. A swarm calls that rejected.
+func unmade(t *shoalv1.Task) bool {
+	code, status := causeof.Task(t).Code, t.GetStatus().GetExitCode()
+	ofProgram := status == 126 || status == 127 // it can't be executed, or isn't found
+	return code == cause.NoImage || code == cause.CantStart && t.GetSpec().GetContainer().GetImage() != "" && !ofProgram
 }
 
 func containerStatus(t *shoalv1.Task) *swarm.ContainerStatus {

@@ -85,6 +85,12 @@ func testWhatImagesSay(t *testing.T, s site) {
 		}
 		return nil
 	})
+	// A viewer may read why an image is missing, but not an error that quotes a variable.
+	s.ok("node1", "shoal svc create -d --no-resolve-image --name lost --restart-condition none -e PATH=/secret-value --entrypoint nosuch box:1")
+	s.says("shoal svc ps --no-trunc lost", "/secret-value")
+	if got := s.ok("node1", "shoal svc ps -o json lost"); !strings.Contains(got, `"cant-start"`) || strings.Contains(got, `"no-image"`) {
+		t.Errorf("the cause of a missing program: %s", got)
+	}
 	own := filepath.Join(t.TempDir(), "own")
 	if err := os.WriteFile(own, []byte("#!/bin/sh\r\n"), 0o755); err != nil {
 		t.Fatal(err)

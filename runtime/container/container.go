@@ -339,7 +339,12 @@ func (e *Executor) Start(ctx context.Context, b runtime.Box) (pid int, err error
 		return err
 	})
 	if err != nil {
-		err = cause.Errorf(cause.NoImage, "node %s: image %s: %w", e.cfg.Node, shown(b.Spec.Image), err)
+		// Everybody may read why an image is missing. Other errors can quote a variable or a mount.
+		code := cause.CantStart
+		if cause.In(err).Code == cause.NoImage {
+			code = cause.NoImage
+		}
+		err = cause.Errorf(code, "node %s: image %s: %w", e.cfg.Node, shown(b.Spec.Image), err)
 	}
 	return pid, err
 }
@@ -380,7 +385,7 @@ func (e *Executor) start(ctx context.Context, b runtime.Box) (_ int, err error) 
 	}
 	img, err := e.imageOf(ctx, c, b.ID, b.Spec.Image)
 	if err != nil {
-		return 0, fmt.Errorf("it no longer exists: %w", err)
+		return 0, cause.Errorf(cause.NoImage, "it no longer exists: %w", err)
 	}
 	ctx, done, err := e.lease(ctx)
 	if err != nil {
@@ -397,7 +402,7 @@ func (e *Executor) start(ctx context.Context, b runtime.Box) (_ int, err error) 
 		}
 	}()
 	if err := e.unpack(ctx, img); err != nil {
-		return 0, err
+		return 0, cause.Errorf(cause.NoImage, "%w", err)
 	}
 	// To fill a volume may take longer than all else.
 	fctx, fcancel := extend(caller, ctx, fillTimeout)
