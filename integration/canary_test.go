@@ -312,14 +312,15 @@ func TestCanaryOnRoutes(t *testing.T) {
 	s := shared(t).withCanaryService(3, "--route http://web.example.com:80")
 	route := ipvsRoute{name: "route", client: s.ways[1].client, url: "http://" + s.addrOf("node3") + "/"}
 	kept := []string{"-keepalive", "-host", "web.example.com"}
-	ask := func() load { return s.outsideLoad(slices.Concat(kept, []string{"-n", "100", route.url})...) }
+	ask := func() load { return s.outsideLoad(slices.Concat(kept, []string{"-n", "3000", route.url})...) }
 	during := func(fn func()) load {
 		stop := s.startLoad(route, slices.Concat(kept, []string{"-rate", "50"})...)
 		fn()
 		return s.parseLoad(stop())
 	}
 	s.ok("node1", "shoal svc update --canary 7%% --hostname v2 web")
-	if l := ask(); l.Failed > 0 || l.Hosts["v2"] < 6 || l.Hosts["v2"] > 8 {
+	// A client without a cookie is placed by chance: 210 are expected, with a standard deviation of 14.
+	if l := ask(); l.Failed > 0 || l.Hosts["v2"] < 140 || l.Hosts["v2"] > 280 {
 		t.Errorf("want 7%% at v2, got %v; failed: %v", l.Hosts, l.Errors)
 	}
 	l := during(func() {
@@ -334,7 +335,7 @@ func TestCanaryOnRoutes(t *testing.T) {
 		s.fails("node1", "requests failed with the new version (100.0%)",
 			"shoal svc update -q --canary-auto 1h --hostname v4 web -- %s/whoami -status 500", bin)
 	})
-	if l := ask(); l.Hosts["v3"] != 100 {
+	if l := ask(); l.Hosts["v3"] != 3000 {
 		t.Errorf("after the rollback: %v; failed: %v", l.Hosts, l.Errors)
 	}
 }
