@@ -66,7 +66,7 @@ func checkVolumes(ctx context.Context, c *client.Client, req *shoalv1.CreateTask
 	if err != nil {
 		return nil, err
 	}
-	return places.Mismatches(names), nil
+	return places.Mismatches(names, places.Self), nil
 }
 
 func (s *Server) volumeList(w http.ResponseWriter, r *http.Request) error {

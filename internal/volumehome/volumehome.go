@@ -106,10 +106,10 @@ func Named(c spec.Container) (names []string) {
 	return names
 }
 
-// Mismatches is Mismatch for the volumes of a container on this node.
-func (p Places) Mismatches(names []string) (warnings []string) {
+// Mismatches is Mismatch for the volumes of a container.
+func (p Places) Mismatches(names []string, node string) (warnings []string) {
 	for _, name := range names {
-		if text := p.Mismatch(name, p.Self); text != "" {
+		if text := p.Mismatch(name, node); text != "" {
 			warnings = append(warnings, text)
 		}
 	}

@@ -101,14 +101,15 @@ func (r *Remover) Remove(ctx context.Context, req *shoalv1.ImageRemoveRequest) (
 	byTag := imagename.IsTag(image.Ref) && imagename.Names(image, ref)
 	tagger, canKeep := r.Store.(runtime.ImageTagger)
 	refused := !force && (!byTag || !canKeep) || req.GetKeepNeeded() && !byTag
-	switch users := slices.Concat(ofImage, ofName); {
+	users := slices.Concat(ofImage, ofName)
+	switch {
 	case refused && unknown != nil:
 		return out, unknown
 	case refused && len(users) > 0:
 		return out, cause.Errorf(cause.InUse, "image %s is needed by %s: to remove it anyway, run 'shoal image rm --force %s'",
 			ref, imagecheck.Users(users), shortID(image))
 	}
-	if users := slices.Concat(ofImage, ofName); canKeep && byTag && last && (unknown != nil || len(users) > 0) {
+	if canKeep && byTag && last && (unknown != nil || len(users) > 0) {
 		if err := tagger.TagImage(ctx, image.Ref, imagename.Nameless(image.Ref, image.Digest)); err != nil {
 			return out, err
 		}
@@ -117,12 +118,12 @@ func (r *Remover) Remove(ctx context.Context, req *shoalv1.ImageRemoveRequest) (
 			why = "for " + imagecheck.Users(users)
 		}
 		out.Notes = append(out.Notes, fmt.Sprintf("image %s stays without a tag %s", shortID(image), why))
-		out.Stays, ofImage = true, nil
+		out.Stays, users = true, ofName
 	}
 	if out.Gone, err = r.Store.RemoveImage(ctx, ref, force); err != nil {
 		return out, err
 	}
-	if users := slices.Concat(ofImage, ofName); len(users) > 0 {
+	if len(users) > 0 {
 		out.Notes = append(out.Notes, fmt.Sprintf("image %s was needed by %s: new replicas start only if another node or a registry has it",
 			ref, imagecheck.Users(users)))
 	}

@@ -42,10 +42,8 @@ func followVolumes(ctx context.Context, c *cli.Env, req *shoalv1.CreateTaskReque
 		fmt.Fprintf(c.Err, "note: %s, so the task runs there\n", where)
 		req.Node, node = home.GetNode(), home.GetNodeName()
 	}
-	for _, name := range names {
-		if text := places.Mismatch(name, node); text != "" {
-			fmt.Fprintf(c.Err, "warning: %s\n", text)
-		}
+	for _, text := range places.Mismatches(names, node) {
+		fmt.Fprintf(c.Err, "warning: %s\n", text)
 	}
 	return nil
 }
