@@ -349,7 +349,7 @@ func Service(s spec.Service, running int) *shoalv1.Service {
 	for _, v := range s.VIPs {
 		out.Vips = append(out.Vips, &shoalv1.VIPs{Network: v.Network, Addrs: texts(v.Addrs)})
 	}
-	out.Stable, out.StableByDefault = s.Stable, s.StableByDefault
+	out.Stable, out.StableByDefault, out.Rules = s.Stable, s.StableByDefault, s.Rules
 	for _, k := range s.SlotAddrs {
 		out.SlotAddrs = append(out.SlotAddrs, &shoalv1.SlotAddrs{Slot: int32(k.Slot), Network: k.Network, Addrs: texts(k.Addrs), Used: k.Used})
 	}
@@ -390,7 +390,7 @@ func ToService(s *shoalv1.Service) (spec.Service, error) {
 	if out.Outside, err = ToOutside(s.GetOutside()); err != nil {
 		return out, err
 	}
-	out.Stable, out.StableByDefault = s.GetStable(), s.GetStableByDefault()
+	out.Stable, out.StableByDefault, out.Rules = s.GetStable(), s.GetStableByDefault(), s.GetRules()
 	for _, k := range s.GetSlotAddrs() {
 		addrs, err := Addrs("stable address of "+out.Spec.Name, k.GetAddrs())
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/calls"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -91,10 +92,10 @@ func login(st *state.State, a access.Actor) (spec.User, error) {
 			"the cluster doesn't know this key: its user, or the key, was removed: ask an admin for an invitation"))
 	case time.Now().UnixMilli() > key.End && key.Credential:
 		return spec.User{}, connect.NewError(connect.CodeUnauthenticated, fmt.Errorf("this credential of user %s has "+
-			"expired: an admin makes another with 'shoal user update --credential %[1]s'", u.Name))
+			"expired: an admin makes another with %s", u.Name, advice.NewCredential.For(u.Name)))
 	case time.Now().UnixMilli() > key.End:
 		return spec.User{}, connect.NewError(connect.CodeUnauthenticated, fmt.Errorf("the certificate of user %s has "+
-			"expired: an admin makes another invitation with 'shoal user update --invite %[1]s'", u.Name))
+			"expired: an admin makes another invitation with %s", u.Name, advice.Invite.For(u.Name)))
 	}
 	return u, nil
 }

@@ -14,6 +14,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -71,7 +72,8 @@ func (s *service) UpdateBlob(ctx context.Context, req *connect.Request[shoalv1.U
 			return nil, err
 		}
 		if subtle.ConstantTimeCompare(b.Data, req.Msg.Data) != 1 {
-			return nil, invalid(fmt.Errorf("only updates to Labels are allowed: the data of %s %s can't be changed here; use 'shoal %[1]s update %[2]s FILE' or 'shoal stack deploy', or create a new one with another name", kind, b.Name))
+			return nil, invalid(fmt.Errorf("only updates to Labels are allowed: the data of %s %s can't be changed here; "+
+				"use %s or 'shoal stack deploy', or create a new one with another name", kind, b.Name, advice.ReplaceBlob.For(kind, b.Name)))
 		}
 		if maps.Equal(b.Labels, req.Msg.Labels) { // a stack that is deployed again
 			return connect.NewResponse(&shoalv1.UpdateBlobResponse{Blob: shown(b)}), nil

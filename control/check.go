@@ -35,7 +35,7 @@ func (s *service) CheckChanges(ctx context.Context, req *connect.Request[shoalv1
 		var private []state.Private
 		var refusal *connect.Error
 		if private, result.Warnings, err = s.mayChange(ctx, st, ch); err == nil {
-			result.ReplacesTasks, err = s.try(st, ch, private)
+			err = s.try(st, ch, private, result)
 		}
 		if errors.As(err, &refusal) {
 			result.Code, result.Error = uint32(refusal.Code()), refusal.Message()
@@ -108,31 +108,34 @@ func (s *service) mayChange(
 	return scope.Private(), scope.Warnings(), err
 }
 
-// try does to a copy of the state what Propose would do to the real one. It reports whether the
-// change replaces the tasks of a service.
-func (s *service) try(st *state.State, ch *shoalv1.Change, private []state.Private) (replaces bool, err error) {
+// try does to a copy of the state what Propose would do to the real one. It notes in result whether the
+// change replaces the tasks of a service, and adds warnings.
+func (s *service) try(st *state.State, ch *shoalv1.Change, private []state.Private, result *shoalv1.CheckChangesResponse_Result) error {
 	cmd, err := s.command(st, ch)
 	if err != nil {
-		return false, err
+		return err
 	}
 	cmd = cmd.Hiding(private)
 	level, err := s.m.allowed(cmd)
 	if err != nil {
-		return false, err
+		return err
 	}
 	cmd = cmd.Stamped(level)
 	if _, err := state.Encode(cmd); err != nil {
-		return false, rpcError(err)
+		return rpcError(err)
 	}
+	before := st.Data().Forecast(ch.GetUpdateService().GetName())
 	res := st.Try(cmd)
 	if res.Err != nil {
-		return false, rpcError(res.Err)
+		return rpcError(res.Err)
 	}
 	if cmd.UpdateService == nil {
-		return false, nil
+		return nil
 	}
 	c := res.Service.Canary
-	return st.Stale(res.Service.ID) > 0 || c.Active() && c.Revision == st.Index(), nil
+	result.ReplacesTasks = st.Stale(res.Service.ID) > 0 || c.Active() && c.Revision == st.Index()
+	result.Warnings = append(result.GetWarnings(), before.Warnings(res.Service)...)
+	return nil
 }
 
 // command returns the command that the call for a change would propose.

@@ -241,6 +241,9 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if err := f.cfg.Fault(); err != nil {
 			msg = fmt.Errorf("the cluster has no leader: %w", err)
 		}
+	} else if m != nil && m.DiskErr() != nil {
+		msg = fmt.Errorf("the cluster has no leader, and this manager can't write its log: %w: free some space in %s, or repair its disk",
+			m.DiskErr(), m.cfg.DataDir)
 	}
 	if len(silent) > 0 {
 		msg = fmt.Errorf("%w; unreachable: %s", msg, strings.Join(silent, ", "))

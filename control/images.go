@@ -144,6 +144,9 @@ func (s *service) FindImage(ctx context.Context, req *connect.Request[shoalv1.Fi
 		for _, m := range st.Moves() {
 			runs = append(runs, st.MoveImages(m, reader)...)
 		}
+		for _, f := range st.Data().Fetches(reader) {
+			runs = append(runs, f.Container)
+		}
 		for _, c := range runs {
 			if r.Image != "" && c.Image == r.Image {
 				may, login = true, login || c.RegistryAuth != ""

@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
@@ -259,17 +260,26 @@ func (s *service) UpdateService(ctx context.Context, req *connect.Request[shoalv
 	if cmd.Promote = req.Msg.Promote; cmd.Promote && changes {
 		return nil, invalid(errors.New("promoting a canary can't be combined with another change"))
 	}
-	if !changes && !cmd.Promote {
+	if cmd.Rules = req.Msg.GetRules(); cmd.Rules != "" && (changes || cmd.Promote) {
+		return nil, invalid(errors.New("the choice of a service's rules can't be combined with another change"))
+	}
+	if !changes && !cmd.Promote && cmd.Rules == "" {
 		return nil, invalid(errors.New("update of a service: neither a spec nor replicas are given"))
 	}
 	if s.m.level() >= 2 { // managers of before don't know the field
 		cmd.Now = time.Now().UnixMilli()
 	}
+	var before state.Forecast
+	s.m.fsm.read(func(st *state.State) { before = st.Data().Forecast(cmd.Ref) })
 	res, err := s.proposeWhenFree(ctx, state.Command{UpdateService: cmd})
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.UpdateServiceResponse{Service: api.Service(*res.Service, 0)}), nil
+	out := api.Service(*res.Service, 0)
+	if changes {
+		out.Warnings = append(before.Warnings(res.Service), rights.ScaleWarnings(userOf(ctx), res.Service)...)
+	}
+	return connect.NewResponse(&shoalv1.UpdateServiceResponse{Service: out}), nil
 }
 
 func (s *service) ListServices(ctx context.Context, req *connect.Request[shoalv1.ListServicesRequest]) (*connect.Response[shoalv1.ListServicesResponse], error) {
@@ -683,8 +693,13 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	if err := s.m.reach.Hear(ctx, r.Node, pathsOf(r), func() error { return s.m.spend(ctx, r.Node) }); err != nil {
 		return nil, err
 	}
-	if len(r.Tasks) > 0 {
+	confirms := false
+	if r.GetTasksKnown() {
+		s.m.fsm.read(func(st *state.State) { confirms = st.Data().Unconfirmed(r.GetNode()) })
+	}
+	if len(r.Tasks) > 0 || confirms {
 		cmd := &state.ReportTasks{Node: r.Node, Now: time.Now().UnixMilli(), Tasks: map[string]spec.TaskStatus{}}
+		cmd.Complete = confirms
 		level := s.m.level()
 		for id, t := range r.Tasks {
 			st, err := api.ToTaskStatus(t)
@@ -694,7 +709,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 			st.Cause = cause.At(level, cause.Bounded(st.Cause))
 			cmd.Tasks[id] = st
 		}
-		if s.m.ownTasks(cmd); len(cmd.Tasks) > 0 {
+		if s.m.ownTasks(cmd); len(cmd.Tasks) > 0 || confirms {
 			if err := s.m.spend(ctx, r.Node); err != nil {
 				return nil, err
 			}

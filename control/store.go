@@ -193,7 +193,15 @@ func openStore(cfg ManagerConfig) (*store, error) {
 		db.Close()
 		return nil, err
 	}
+	keepReserve(cfg)
 	return s, nil
+}
+
+// keepReserve renews the log's room for a full disk.
+func keepReserve(cfg ManagerConfig) {
+	if err := reserveRoom(filepath.Join(RaftDir(cfg.DataDir), "log.db")); err != nil {
+		cfg.Log.Debug("can't reserve room for the managers' log", "error", err)
+	}
 }
 
 // check compares the store with the mark, and with itself.
@@ -434,6 +442,7 @@ const markInterval = 30 * time.Second
 
 // keepMark writes down how far the store is.
 func (m *Manager) keepMark(last mark) mark {
+	keepReserve(m.cfg)
 	k := mark{Node: m.cfg.Node.ID, Store: m.store.id, Term: m.raft.CurrentTerm()}
 	var l raft.Log
 	if i, err := m.store.LastIndex(); err == nil && i > 0 && m.store.GetLog(i, &l) == nil {

@@ -12,3 +12,5 @@ import (
 func setUnackedTimeout(uintptr, time.Duration) {}
 
 func swapFiles(string, string) error { return errors.ErrUnsupported }
+
+func reserveRoom(string) error { return errors.ErrUnsupported }

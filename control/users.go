@@ -21,6 +21,7 @@ import (
 	"github.com/shoalnet/shoal/control/internal/ways"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -190,7 +191,7 @@ func (s *service) AcceptInvitation(
 	}
 	if why != "" {
 		denied := connect.NewError(connect.CodePermissionDenied, fmt.Errorf(
-			"the invitation %s: an admin makes another with 'shoal user update --invite %s'", why, cmp.Or(u.Name, "USER")))
+			"the invitation %s: an admin makes another with %s", why, advice.Invite.For(cmp.Or(u.Name, "USER"))))
 		denied.Meta().Set(wrongTokenHeader, "1")
 		return nil, denied
 	}

@@ -70,7 +70,7 @@ func (s *service) moveInfo(st *state.State, m spec.VolumeMove) *shoalv1.VolumeMo
 func wireCopies(copies []state.VolumeCopy) (out []*shoalv1.VolumeCopy) {
 	for _, c := range copies {
 		out = append(out, &shoalv1.VolumeCopy{Name: c.Name, Node: c.Node, NodeName: c.NodeName, Empty: c.Empty, Mounted: c.Mounted,
-			Writers: c.Writers, Stack: c.Stack, Lost: c.Lost, Home: c.Home, Away: c.Away})
+			Writers: c.Writers, Stack: c.Stack, Lost: c.Lost, Home: c.Home, Away: c.Away, Earlier: c.Earlier})
 	}
 	return out
 }
@@ -114,11 +114,14 @@ func (s *service) MoveVolume(ctx context.Context, req *connect.Request[shoalv1.M
 	if err := spec.ValidateVolumeName(r.Name); err != nil {
 		return nil, invalid(err)
 	}
-	if r.Cancel != (r.To == "") {
+	if r.GetGiveUp() && (r.GetFrom() == "" || r.GetTo() != "" || r.GetCancel()) {
+		return nil, invalid(errors.New("giving a volume up takes only its name and its node"))
+	}
+	if !r.GetGiveUp() && r.Cancel != (r.To == "") {
 		return nil, invalid(errors.New("move of a volume: either name the node to move it to, or cancel the move"))
 	}
 	res, err := s.m.Propose(ctx, state.Command{MoveVolume: &state.MoveVolume{ID: requestID(r.Id, req.Header()),
-		Name: r.Name, From: r.From, To: r.To, Cancel: r.Cancel, Now: time.Now().UnixMilli()}})
+		Name: r.Name, From: r.From, To: r.To, Cancel: r.Cancel, GiveUp: r.GetGiveUp(), Now: time.Now().UnixMilli()}})
 	if err != nil {
 		return nil, err
 	}
@@ -131,6 +134,9 @@ func (s *service) MoveVolume(ctx context.Context, req *connect.Request[shoalv1.M
 func (s *service) SyncVolumes(ctx context.Context, req *connect.Request[shoalv1.SyncVolumesRequest]) (*connect.Response[shoalv1.SyncVolumesResponse], error) {
 	r := req.Msg
 	if err := s.reportVolumes(ctx, r); err != nil {
+		return nil, err
+	}
+	if err := (imageReports{s.m}).hear(ctx, r); err != nil {
 		return nil, err
 	}
 	limit := time.NewTimer(syncWait)
@@ -167,13 +173,17 @@ func (s *service) SyncVolumes(ctx context.Context, req *connect.Request[shoalv1.
 	}
 }
 
-// answerNeeds tells a node which volumes to guard, and answers its questions.
+// answerNeeds tells a node which volumes to guard and which images to get, and answers its questions.
 func answerNeeds(data state.Data, r *shoalv1.SyncVolumesRequest, resp *shoalv1.SyncVolumesResponse) {
 	if r.GetNeeds() {
 		resp.Needed = data.Needed(r.GetNode())
 	}
 	if resp.Located = wireCopies(data.Copies(r.GetLocate())); r.GetNeeds() || len(r.GetLocate()) > 0 {
 		return
+	}
+	for _, f := range data.Fetches(r.GetNode()) {
+		resp.Fetches = append(resp.Fetches,
+			&shoalv1.SyncVolumesResponse_Image{Move: f.Task, Name: f.Image, Pull: f.Pull, RegistryAuth: f.RegistryAuth})
 	}
 	for _, g := range data.Guards(r.GetNode()) {
 		resp.Guards = append(resp.Guards, &shoalv1.SyncVolumesResponse_Guard{Name: g.Name, Idle: g.Idle})

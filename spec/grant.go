@@ -20,6 +20,7 @@ const (
 	GrantSecret        = "secret"
 	GrantConfig        = "config"
 	GrantVolume        = "volume"
+	GrantManageVolume  = "manage-volume"
 	GrantName          = "name"
 	GrantRoute         = "route"
 	GrantAuth          = "auth"
@@ -45,7 +46,7 @@ const (
 // kinds without a value.
 var grantValues = map[string]func(string) (string, error){
 	GrantNetwork: asIs, GrantSecret: asIs, GrantConfig: asIs, GrantVolume: asIs, GrantImage: asIs, GrantAddress: asIs,
-	GrantSecurityOpt: asIs, GrantVolumeDriver: asIs, GrantLogAddress: asIs,
+	GrantSecurityOpt: asIs, GrantVolumeDriver: asIs, GrantLogAddress: asIs, GrantManageVolume: asIs,
 	GrantName: inLowerCase, GrantRoute: inLowerCase, GrantAuth: inLowerCase, GrantNamespace: inLowerCase,
 	GrantCap:  func(v string) (string, error) { return CapabilityName(v), nil },
 	GrantPort: grantedPort, GrantSubnet: grantedSubnet, GrantBind: grantedBind, GrantDevice: grantedPath,

@@ -596,6 +596,8 @@ type Service struct {
 	StableByDefault bool `json:"stable_by_default,omitempty" level:"18"`
 	// Outside has the servers of Spec.Backends, and those of former backends that still drain; nil: none.
 	Outside *Outside `json:"outside,omitempty" level:"19"`
+	// Rules is RulesCurrent, RulesEarlier or RulesKept.
+	Rules string `json:"rules,omitempty" level:"22"`
 }
 
 // Ingresses returns Ingress and MoreIngress, or nothing if the service has no Ingress.

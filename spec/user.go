@@ -93,6 +93,11 @@ func (u User) Deploys(stack string) bool {
 
 // NeedsLevel returns the feature level that the user's rights need, and what needs it.
 func (u User) NeedsLevel() (int, string) {
+	if slices.ContainsFunc(u.Grants, func(g string) bool {
+		return strings.HasPrefix(strings.ToLower(strings.TrimSpace(g)), GrantManageVolume)
+	}) {
+		return LevelRules, "the grant " + GrantManageVolume
+	}
 	if slices.ContainsFunc(u.Stacks, func(stack string) bool { return strings.Contains(stack, "*") }) {
 		return LevelTeams, "a pattern of stacks"
 	}

@@ -161,6 +161,8 @@ const (
 	VolumeLost      = "lost"       // the node no longer has the data
 	VolumeReader    = "reader"     // a replica reads another copy than the one that is written
 	VolumeMajority  = "majority"   // one node has most members of a service
+
+	VolumeEarlierRules = "earlier-rules" // a service keeps the rules of an earlier version
 )
 
 // What a drain does to a replica that writes to a volume of the node.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -245,8 +246,8 @@ func (s *State) addressNamed(name string) *spec.Address {
 func (s *State) checkAddressesOf(old, sp spec.ServiceSpec) error {
 	for _, name := range sp.AddressNames() {
 		if s.addressNamed(name) == nil {
-			return failf(ErrInvalid, "service %s: there is no floating address %s: give an IP address, or create it with "+
-				"'shoal address create %[2]s IP'", sp.Name, name)
+			return failf(ErrInvalid, "service %s: there is no floating address %s: give an IP address, or create it with %s",
+				sp.Name, name, advice.CreateAddress.For(name))
 		}
 	}
 	if !slices.ContainsFunc(sp.Ports, func(p spec.Port) bool { return p.Floating != "" && !slices.Contains(old.Ports, p) }) {

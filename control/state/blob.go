@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -265,7 +266,8 @@ func (s *State) removeBlob(c *RemoveBlob) Result {
 	}
 	if len(by) > 0 {
 		slices.Sort(by)
-		return Result{Err: failf(ErrInUse, "%s %s is in use by %s: remove it with 'shoal svc update --%s-rm %s %s' first", b.Kind, b.Name, list("service", by), b.Kind, b.Name, by[0])}
+		return Result{Err: failf(ErrInUse, "%s %s is in use by %s: remove it with %s first",
+			b.Kind, b.Name, list("service", by), advice.DetachBlob.For(b.Kind, b.Name, by[0]))}
 	}
 	for _, t := range s.tasks {
 		if t.Live() && uses(*t.Spec) {

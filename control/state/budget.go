@@ -22,6 +22,8 @@ type outage struct {
 	stalled bool   // it stays down until a user or a node changes something
 	evicted bool   // it still runs, and a move stops it next
 	moved   string // the volume whose move it waits for
+
+	placeless bool // no node takes it
 }
 
 // Wait is why a planned step may not stop a replica yet. The zero value means that it may.
@@ -44,7 +46,7 @@ func (p *planner) serves(t *task) bool {
 // budget returns how many replicas of a service may be down, and the flag that sets it. 0 is no limit.
 func (p *planner) budget(v *service) (limit int, flag string) {
 	switch u := v.Update; {
-	case p.s.level < LevelData || v.Spec.Job():
+	case p.s.level < LevelData || v.Spec.Job() || v.HasEarlierRules():
 		return 0, ""
 	case u.Back() && (u.Active() || u.Paused()):
 		return v.Spec.RollbackPolicy().Parallelism, "--rollback-parallelism"
@@ -110,9 +112,9 @@ func (p *planner) outageOf(v *service, tasks []*task) outage {
 	}
 	switch why := last.why(); {
 	case last.Node == "" && why.Code == cause.WaitsForData:
-		return outage{what: spec.WaitsForData, stalled: true}
+		return outage{what: spec.WaitsForData, stalled: true, placeless: true}
 	case last.Node == "" && why.Code == cause.NoNode:
-		return outage{what: "has no node", stalled: true}
+		return outage{what: "has no node", stalled: true, placeless: true}
 	case last.Node == "" && why.Code == cause.WaitsForMove:
 		return outage{what: "is being moved", moved: why.Arg(cause.Volume)}
 	case last.Attempt >= moveTries:
@@ -144,13 +146,19 @@ func (p *planner) waitFor(v *service, down []outage, more int) Wait {
 			first = o
 		}
 	}
-	name := fmt.Sprintf("replica %s.%d", v.Spec.Name, first.slot)
-	if first.slot == 0 {
-		name = "a replica of " + v.Spec.Name
-	} else if v.Spec.Global() {
-		name = fmt.Sprintf("the replica of %s on %s", v.Spec.Name, p.s.nodeName(p.s.numbers[first.slot]))
-	}
+	name := p.replicaName(v, first.slot)
 	return Wait{fmt.Sprintf("waits for %s, which %s: %s %d lets no more replicas be down", name, first.what, flag, limit), stalled > room}
+}
+
+// replicaName names the replica of a slot, which is 0 if it doesn't exist yet.
+func (p *planner) replicaName(v *service, slot int) string {
+	switch {
+	case slot == 0:
+		return "a replica of " + v.Spec.Name
+	case v.Spec.Global():
+		return fmt.Sprintf("the replica of %s on %s", v.Spec.Name, p.s.nodeName(p.s.numbers[slot]))
+	}
+	return fmt.Sprintf("replica %s.%d", v.Spec.Name, slot)
 }
 
 // down returns the outages that count against the budget of the service at hand.

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -88,7 +89,7 @@ func carried(candidate, was, now spec.ServiceSpec) spec.ServiceSpec {
 
 // endCanaryFirst tells what to do about a command that a canary doesn't allow.
 func endCanaryFirst(v *service) string {
-	return fmt.Sprintf("end the canary first, with 'shoal svc promote %[1]s' or 'shoal svc rollback %[1]s'", v.Spec.Name)
+	return fmt.Sprintf("end the canary first, with %s or %s", advice.PromoteCanary.For(v.Spec.Name), advice.EndCanary.For(v.Spec.Name))
 }
 
 // change gives a service the spec of an update, with or without a canary.
@@ -113,7 +114,7 @@ func (s *State) change(v *service, next spec.ServiceSpec, c *UpdateService) erro
 		return s.setCanary(v, sp, c)
 	case v.Canary.Active():
 		return failf(ErrInvalid, "service %s: the canary would run the old version again: "+
-			"end it with 'shoal svc rollback %[1]s'", sp.Name)
+			"end it with %s", sp.Name, advice.EndCanary.For(sp.Name))
 	case c.Canary.IfNeeded:
 		return s.respec(v, sp, c.Now)
 	}
@@ -253,7 +254,7 @@ func (s *State) checkCanary(v *service, old, sp spec.ServiceSpec, fresh, byFile 
 	case !sp.Global() && sp.Replicas == 0:
 		return fmt.Errorf("it has no replicas: scale it up first")
 	case v.Update.Active(), s.Stale(v.ID) > 0:
-		return fmt.Errorf("its last update isn't complete: wait for it, resume it, or use 'shoal svc rollback %s'", sp.Name)
+		return fmt.Errorf("its last update isn't complete: wait for it, resume it, or use %s", advice.RollBack.For(sp.Name))
 	case len(behind) > 0:
 		return fmt.Errorf("the Shoal on %s is below feature level %d, and would ignore the share: "+
 			"upgrade it, or remove the node", spec.Few(behind), spec.LevelCanary)
@@ -295,11 +296,11 @@ func (s *State) promote(v *service, reason string, now int64) error {
 			return failf(ErrInvalid, "service %s has no canary any more: %s", v.Spec.Name, c.Message)
 		}
 		return failf(ErrInvalid, "service %s has no canary: "+
-			"begin one with 'shoal svc update --canary 10%% --image IMAGE %[1]s'", v.Spec.Name)
+			"begin one with %s", v.Spec.Name, advice.BeginCanary.For(v.Spec.Name))
 	}
 	if r := s.canaryReplicas(v); r.Running == 0 && r.Desired > 0 {
 		return failf(ErrInvalid, "service %s: no replica of the canary runs: see 'shoal svc ps %[1]s', "+
-			"and wait for one, or end the canary with 'shoal svc rollback %[1]s'", v.Spec.Name)
+			"and wait for one, or end the canary with %[2]s", v.Spec.Name, advice.EndCanary.For(v.Spec.Name))
 	}
 	was, tasks := *v, v.newVersion().tasks
 	c := *v.Canary

@@ -80,6 +80,7 @@ type Command struct {
 
 	ReportVolumes *ReportVolumes `json:"report_volumes,omitempty" level:"8"`
 	MoveVolume    *MoveVolume    `json:"move_volume,omitempty" level:"8"`
+	ReportImage   *ReportImage   `json:"report_image,omitempty" level:"22"`
 
 	UpdateCluster *UpdateCluster `json:"update_cluster,omitempty" level:"10"`
 	OpenCluster   *OpenCluster   `json:"open_cluster,omitempty" level:"10"`
@@ -182,6 +183,8 @@ type UpdateService struct {
 	Promote bool                `json:"promote,omitempty" level:"11"`
 	// RoutesFrom are services that lose the routes of Spec in the same step. The pointer keeps the type comparable.
 	RoutesFrom *[]string `json:"routes_from,omitempty" level:"17"`
+	// Rules, instead of all else, is ChooseCurrent or spec.RulesKept.
+	Rules string `json:"rules,omitempty" level:"22"`
 }
 
 // RemoveService removes a service at once for readers; its VIPs stay reserved
@@ -303,6 +306,8 @@ type ReportTasks struct {
 	Node  string                     `json:"node"` // ID
 	Tasks map[string]spec.TaskStatus `json:"tasks"`
 	Now   int64                      `json:"now"` // Unix milliseconds, the leader's clock: restart delays count from it
+	// Complete says that the node has told how all of its tasks are. The others are as it has reported before.
+	Complete bool `json:"complete,omitempty" level:"22"`
 }
 
 // Schedule carries out what [Plan] decided. Each operation checks that what it

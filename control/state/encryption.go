@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -57,7 +58,8 @@ func (s *State) Encryption() spec.Encryption {
 func (s *State) setEncryption(c *SetEncryption) Result {
 	t := s.trust.clone()
 	if t == nil || !t.Encryption.On() {
-		return Result{Err: failf(ErrInvalid, "the cluster has no encrypted networks, so there are no keys to rotate: create one with 'shoal net create --opt %s'", spec.OptEncrypted)}
+		return Result{Err: failf(ErrInvalid, "the cluster has no encrypted networks, so there are no keys to rotate: "+
+			"create one with %s", advice.CreateEncrypted.For())}
 	}
 	was, next := t.Encryption, c.Next
 	if was != c.Was {

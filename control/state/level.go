@@ -20,7 +20,7 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 21
+const Level = 22
 
 // Levels tells, by level, what each brings.
 var Levels = []string{
@@ -51,6 +51,8 @@ var Levels = []string{
 	19: "networks on the LAN; backends outside of the cluster",
 	20: "the mesh; encryption for networks and clusters that exist",
 	21: "the cause of a replica's recall from a node that is cut off",
+	22: "services and users keep what earlier versions gave them; jobs go to their data; restores in any order; " +
+		"a replica stops when its successor's image is there",
 }
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.
@@ -80,6 +82,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	}
 	if was < spec.LevelTeams && s.level >= spec.LevelTeams {
 		nameScopes{s}.begin()
+	}
+	if was < spec.LevelRules && s.level >= spec.LevelRules {
+		upgrade{s, was}.apply()
 	}
 	return Result{}
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -60,8 +61,8 @@ func (s *State) lostOn(n *network) ([]*task, error) {
 	slices.SortFunc(lost, func(a, b *task) int { return cmp.Compare(a.seq, b.seq) })
 	for _, t := range lost {
 		if t.Service == "" && t.Desired != spec.DesiredRemove {
-			return nil, failf(ErrInUse, "network %s is used by task %s on node %s, which is down: start the node, or remove the task with 'shoal rm -f %[2]s'",
-				n.Name, t.Name, s.nodeName(t.Node))
+			return nil, failf(ErrInUse, "network %s is used by task %s on node %s, which is down: start the node, or remove the task with %s",
+				n.Name, t.Name, s.nodeName(t.Node), advice.DestroyTask.For(t.Name))
 		}
 	}
 	return lost, nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -238,7 +239,8 @@ func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
 	if !hit.Live() && hit.Status.State != spec.TaskLost {
 		return notYetf("service %s: task %s, which is ending, has the name %s on network %s", sp.Name, hit.Name, name, on)
 	}
-	return failf(ErrExists, "service %s: task %s has the name %s on network %s: choose another name, or remove the task with 'shoal rm -f %s'", sp.Name, hit.Name, name, on, hit.Name)
+	return failf(ErrExists, "service %s: task %s has the name %s on network %s: choose another name, or remove the task with %s",
+		sp.Name, hit.Name, name, on, advice.DestroyTask.For(hit.Name))
 }
 
 // checkTaskClash refuses to give a task names that a service has on one of nets.

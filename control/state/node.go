@@ -189,12 +189,14 @@ func (s *State) nextNumber() (int, bool) {
 }
 
 // returned takes back the tasks that were lost with a node and have no
-// successor: as far as anyone knows they are as they were, and its reports will
-// tell otherwise.
+// successor. They count as assigned until the node has said how they are, because it may have booted.
 func (s *State) returned(n *node) {
 	for _, t := range n.tasks { // independent of each other: of one slot's tasks only one can be revived, see below
 		if t.Status.State == spec.TaskLost && !t.Status.Released && s.revivable(t) && !s.rival(t) {
-			t.Status.State = max(t.was, spec.TaskAssigned)
+			// Nodes below levelVolumes may not say when they have told all.
+			if t.Status.State = spec.TaskAssigned; s.rules < spec.LevelRules || n.Level < levelVolumes {
+				t.Status.State = max(t.was, spec.TaskAssigned)
+			}
 			t.explain(s.rules, spec.Cause{})
 			t.ended = 0
 			s.touchTask(t)

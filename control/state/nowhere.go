@@ -8,6 +8,7 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -62,7 +63,7 @@ func (p *planner) noneMatches(sv *servicePlan) spec.Cause {
 		}
 	}
 	if sv.v != nil {
-		steps = append(steps, "change the constraints with 'shoal svc update "+sv.v.Spec.Name+"'")
+		steps = append(steps, "change the constraints with "+advice.ChangeConstraints.For(sv.v.Spec.Name))
 	}
 	return withChoices("no node "+meets(rules...), steps)
 }
@@ -109,10 +110,10 @@ func (sv *servicePlan) mend(r rule) string {
 		return r.mend
 	}
 	if m := labelConstraint.FindStringSubmatch(r.name); m != nil {
-		return fmt.Sprintf("label a node with 'shoal node update --label-add %s=%s NODE'", m[1], m[2])
+		return "label a node with " + advice.LabelNode.For(m[1], m[2])
 	}
 	if sv.v != nil && plainConstraint.MatchString(r.name) {
-		return fmt.Sprintf("add such a node, or run 'shoal svc update --constraint-rm %q %s'", r.name, sv.v.Spec.Name)
+		return "add such a node, or run " + advice.RemoveConstraint.For(r.name, sv.v.Spec.Name)
 	}
 	return "add such a node"
 }
@@ -213,7 +214,7 @@ func (p *planner) describe(sv *servicePlan, o obstacle, at []int) (cause, choice
 	if len(names) > 1 {
 		is, has, one = who+" are ", who+" have ", "NODE"
 	}
-	activate := "run 'shoal node update --availability active " + one + "'"
+	activate := "run " + advice.ActivateNode.For(one)
 	switch o {
 	case isDown:
 		return is + "down", "start " + who
@@ -232,14 +233,15 @@ func (p *planner) describe(sv *servicePlan, o obstacle, at []int) (cause, choice
 	case hasPortTaken:
 		return has + "the published port taken", "publish another port, or add a node"
 	}
-	update := "'shoal svc update %s " + sv.v.Spec.Name + "'" // only services have the other obstacles
+	service := sv.v.Spec.Name // only services have the other obstacles
 	switch o {
 	case hasMaximum:
-		return fmt.Sprintf("%sthe maximum of replicas (%d)", has, sv.v.Spec.MaxPerNode), "add a node, or allow more with " + fmt.Sprintf(update, "--replicas-max-per-node N")
+		return fmt.Sprintf("%sthe maximum of replicas (%d)", has, sv.v.Spec.MaxPerNode),
+			"add a node, or allow more with " + advice.AllowMore.For(service)
 	case lacksCPU:
-		return has + p.tooLittle(sv, o, at...), "add a node, or reserve less with " + fmt.Sprintf(update, "--reserve-cpu CPUS")
+		return has + p.tooLittle(sv, o, at...), "add a node, or reserve less with " + advice.ReserveLessCPU.For(service)
 	}
-	return has + p.tooLittle(sv, o, at...), "add a node, or reserve less with " + fmt.Sprintf(update, "--reserve-memory SIZE")
+	return has + p.tooLittle(sv, o, at...), "add a node, or reserve less with " + advice.ReserveLessMemory.For(service)
 }
 
 // tooLittle says how much CPU or memory a task asks for, and the most that one of the nodes has free.

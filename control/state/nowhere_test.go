@@ -19,9 +19,9 @@ func TestWhyNoNode(t *testing.T) {
 		{[]string{"node.name == x"}, 0, 0,
 			`no node matches constraint node.name == x; you can add such a node, or run 'shoal svc update --constraint-rm "node.name == x" db'`},
 		{[]string{"node.name==n1", "node.name!=n3", "node.name==n2"}, 0, 0,
-			"no node matches all constraints: node.name==n1, node.name==n2; you can change the constraints with 'shoal svc update db'"},
+			"no node matches all constraints: node.name==n1, node.name==n2; you can change the constraints with 'shoal svc update --constraint-rm CONSTRAINT db'"},
 		{[]string{"node.name==n4"}, 0, 0, "no node matches all constraints: a container runtime, node.name==n4; " +
-			"you can install containerd and runc on a node that matches the rest, or change the constraints with 'shoal svc update db'"},
+			"you can install containerd and runc on a node that matches the rest, or change the constraints with 'shoal svc update --constraint-rm CONSTRAINT db'"},
 		{nil, 1e9, 900 << 30, "no node fits: n1, n2, n3 have too little unreserved memory (900GiB asked, at most 3GiB free); no other node has a container runtime; " +
 			"you can add a node, or reserve less with 'shoal svc update --reserve-memory SIZE db'"},
 		{[]string{"node.name==n1"}, 2.5e9, 1 << 20, "no node fits: n1 has too little unreserved CPU (2.5 asked, 2 free); no other node matches constraint node.name==n1; " +

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -73,7 +74,8 @@ func (n *network) hasVersionOf(a netip.Addr) bool {
 // check says why a service can't have the backends of its next spec.
 func (o outside) check(v *service, next spec.ServiceSpec) error {
 	if v.Canary.Active() {
-		return fmt.Errorf("it has a canary: end that with 'shoal svc promote %s' or 'shoal svc rollback %[1]s' first", next.Name)
+		return fmt.Errorf("it has a canary: end that with %s or %s first",
+			advice.PromoteCanary.For(next.Name), advice.EndCanary.For(next.Name))
 	}
 	for _, a := range next.Networks {
 		if n := o.networks[a.Network]; !n.leadsOut() {

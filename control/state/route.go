@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	routeoptions "github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -126,8 +127,8 @@ func (x *routing) conflict(routes []spec.Route) error {
 		switch {
 		case h == nil:
 		case h.paths[r.Path] != nil:
-			return failf(ErrInUse, "route %s belongs to service %s: use another host or path, or remove it there with "+
-				"'shoal svc update --route-rm %[1]s %[2]s'", r.Name(), h.paths[r.Path].Spec.Name)
+			return failf(ErrInUse, "route %s belongs to service %s: use another host or path, or remove it there with %s",
+				r.Name(), h.paths[r.Path].Spec.Name, advice.RemoveRoute.For(r.Name(), h.paths[r.Path].Spec.Name))
 		case h.passed || routeoptions.Options(r).Passthrough:
 			return failf(ErrInUse, "host %s has a route in another service, and a route with passthrough takes all paths "+
 				"of its host: remove one of them", r.Host)

@@ -20,6 +20,7 @@ const (
 	OpLost   OpKind = "lost"   // a task whose node is down
 	OpUpdate OpKind = "update" // a service's update to State
 	OpMove   OpKind = "move"   // begin the Move of a volume, or take it to its next phase
+	OpFetch  OpKind = "fetch"  // have Node get the image of a pending task
 )
 
 // ScheduleOp is one decision of [Plan]. The versions are those that it was
@@ -122,6 +123,16 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 		n.tasks[t.ID] = t
 		s.markTasks(n)
 		s.supersede(v, t)
+		delete(s.fetches, t.ID)
+		return true
+	case OpFetch:
+		n := s.nodes[op.Node]
+		if t.Node != "" || n == nil || s.rules < spec.LevelRules {
+			return false
+		}
+		s.fetches.begin(t.ID, n.ID)
+		s.volumes.touch(n.ID)
+		s.markTasks(n) // it reports at once, and so learns of the change
 		return true
 	case OpWait:
 		if t.Node != "" {

@@ -179,6 +179,16 @@ func (s *State) updateService(c *UpdateService) Result {
 	if c.Version != 0 && !v.hadSpecAt(c.Version) {
 		return Result{Err: failf(ErrConflict, "service %s was changed by another command in the meantime: check it with 'shoal svc inspect' and try again", v.Spec.Name)}
 	}
+	if c.Rules != "" {
+		if err := v.chooseRules(c.Rules); err != nil {
+			return Result{Err: err}
+		}
+		s.renew(v)
+		s.touch(v.Spec.Networks)
+		s.event("service", "update", v.ID, v.Spec.Name)
+		out := v.Service
+		return Result{Service: &out}
+	}
 	if c.Rebalance {
 		if err := s.rebalance(v); err != nil {
 			return Result{Err: err}
@@ -305,6 +315,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 		v.Updated = max(v.Updated, now)
 	}
 	v.failsOver = v.failsOver && sp.OnMissingVolume == ""
+	v.followReaderChoice(old)
 	s.renew(v)
 	s.setPorts(v, ports, ingress)
 	s.reroute(v, old.Routes, sp.Routes)

@@ -313,6 +313,9 @@ func (c *cluster) step(n *simNode) bool {
 	if err != nil {
 		return false
 	}
+	if c.confirm(n) || c.fetch(n) {
+		return true
+	}
 	rep := map[string]spec.TaskStatus{}
 	known := map[string]bool{}
 	for _, t := range a.Tasks {
@@ -363,6 +366,26 @@ func (c *cluster) step(n *simNode) bool {
 func (c *cluster) reportAll(n *simNode) {
 	c.Helper()
 	c.must(Command{ReportTasks: &ReportTasks{Node: n.id, Tasks: n.tasks, Now: c.now}})
+}
+
+// confirm has a node that has returned say that its tasks are as before.
+func (c *cluster) confirm(n *simNode) bool {
+	c.Helper()
+	if !c.s.Data().Unconfirmed(n.id) {
+		return false
+	}
+	c.must(Command{ReportTasks: &ReportTasks{Node: n.id, Now: c.now, Complete: true}})
+	return true
+}
+
+// fetch has a node get the images of pending tasks.
+func (c *cluster) fetch(n *simNode) bool {
+	c.Helper()
+	all := c.s.Data().Fetches(n.id)
+	for _, f := range all {
+		c.must(Command{ReportImage: &ReportImage{Node: n.id, Task: f.Task, Now: c.now}})
+	}
+	return len(all) > 0
 }
 
 func (c *cluster) sorted() []*simNode {
@@ -511,7 +534,13 @@ func (c *cluster) status(n *simNode, st string) {
 }
 
 func (c *cluster) down(n *simNode) { c.Helper(); n.up = false; c.status(n, spec.NodeDown) }
-func (c *cluster) back(n *simNode) { c.Helper(); n.up = true; c.status(n, spec.NodeReady) }
+func (c *cluster) back(n *simNode) {
+	c.Helper()
+	n.up = true
+	c.status(n, spec.NodeReady)
+	c.confirm(n)
+}
+
 func (c *cluster) avail(n *simNode, a string) {
 	c.Helper()
 	c.must(Command{UpdateNode: &UpdateNode{Ref: n.id, Availability: &a}})

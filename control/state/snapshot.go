@@ -51,6 +51,7 @@ type snapshot struct {
 	Requests []requestRecord `json:"requests,omitempty" level:"14"`
 
 	Devices []nodeDevices `json:"devices,omitempty" level:"19"`
+	Fetches []imageFetch  `json:"fetches,omitempty" level:"22"`
 }
 
 type networkSnapshot struct {
@@ -115,6 +116,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	out.Volumes, out.Moves = s.volumes.snapshot()
 	out.Addresses, out.Users, out.Audit = s.addresses, s.Users(), s.audit.snapshot()
 	out.Leases, out.Requests = s.writers.leases, s.requests.snapshot()
+	out.Fetches = s.fetches.snapshot()
 	b, err := json.Marshal(out)
 	parts := [][]byte{b}
 	if err == nil {
@@ -317,7 +319,7 @@ func restore(b []byte) (*State, error) {
 		}
 		s.put(t)
 	}
-	if err := s.volumes.restore(in.Volumes, in.Moves, s.index); err != nil {
+	if err := cmp.Or(s.volumes.restore(in.Volumes, in.Moves, s.index), s.fetches.restore(in.Fetches, s.tasks)); err != nil {
 		return nil, err
 	}
 	s.reindex()

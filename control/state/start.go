@@ -5,18 +5,23 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // ownTask finds a standalone task that is not being removed; of a service's it says what
 // to do instead.
-func (s *State) ownTask(ref, instead string) (*task, error) {
+func (s *State) ownTask(ref, instead string, proposed ...advice.Command) (*task, error) {
 	t, err := s.task(ref)
 	if err != nil {
 		return nil, err
 	}
 	if v := s.services[t.Service]; v != nil {
-		return nil, failf(ErrInvalid, "task %s is a replica of service %s: %s", t.Name, v.Spec.Name, fmt.Sprintf(instead, v.Spec.Name))
+		way := v.Spec.Name
+		for _, c := range proposed {
+			way = c.For(v.Spec.Name)
+		}
+		return nil, failf(ErrInvalid, "task %s is a replica of service %s: %s", t.Name, v.Spec.Name, fmt.Sprintf(instead, way))
 	}
 	if t.Desired == spec.DesiredRemove {
 		return nil, fmt.Errorf("%w (task %s is being removed)", &NotFoundError{"task", ref}, t.Name)
@@ -25,7 +30,7 @@ func (s *State) ownTask(ref, instead string) (*task, error) {
 }
 
 func (s *State) startTask(c *StartTask) Result {
-	t, err := s.ownTask(c.Ref, "the service starts it; use 'shoal svc update --force %s' for new replicas")
+	t, err := s.ownTask(c.Ref, "the service starts it; use %s for new replicas", advice.ReplaceReplicas)
 	if err != nil {
 		return Result{Err: err}
 	}
@@ -146,7 +151,7 @@ func (s *State) renameTask(c *RenameTask) Result {
 		return Result{Err: failf(ErrInvalid, "task %s has that name already", t.Name)}
 	}
 	if id, ok := s.taskNames[c.Name]; ok {
-		return Result{Err: failf(ErrExists, "name %s is taken by task %s: remove it with 'shoal rm %s'", c.Name, id, c.Name)}
+		return Result{Err: failf(ErrExists, "name %s is taken by task %s: remove it with %s", c.Name, id, advice.RemoveTask.For(c.Name))}
 	}
 	s.unnameTask(t) // its own name, but for its case, is free for it
 	err = s.checkTaskName(c.Name)
@@ -179,7 +184,7 @@ func (s *State) renameTask(c *RenameTask) Result {
 }
 
 func (s *State) updateTask(c *UpdateTask) Result {
-	t, err := s.ownTask(c.Ref, "its limits and restart policy are the service's; use 'shoal svc update %s'")
+	t, err := s.ownTask(c.Ref, "its limits and restart policy are the service's: change service %s with 'shoal svc update'")
 	if err != nil {
 		return Result{Err: err}
 	}

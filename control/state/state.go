@@ -26,6 +26,7 @@ type State struct {
 	nodes      map[string]*node
 	blobs      map[string]*spec.Blob // secrets and configs
 	volumes    volumes
+	fetches    fetches
 	writers    writers
 	outside    outside
 	lans       lans
@@ -162,7 +163,7 @@ func New() *State {
 		audit: newAuditLog(), publishers: map[uint16][]string{},
 	}
 	s.volumes, s.users, s.certificates = volumes{newLedger(), s}, newUsers(s), newCertificates(s)
-	s.writers.env = s
+	s.writers.env, s.fetches = s, fetches{}
 	s.lans = lans{s.networks, s.netNames, s.nodes, s.services, s}
 	s.outside = outside{s, s.networks, map[string]*service{}}
 	return s
@@ -605,6 +606,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.volumes.report(c.ReportVolumes)
 	case c.MoveVolume != nil:
 		return s.volumes.move(c.MoveVolume)
+	case c.ReportImage != nil:
+		return s.fetches.report(c.ReportImage)
 	case c.ForgetRequests != nil:
 		return s.requests.forget(c.ForgetRequests)
 	case c.EndLeases != nil:

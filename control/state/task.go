@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
@@ -44,6 +45,7 @@ func (s *State) put(t *task) {
 func (s *State) forget(t *task) {
 	delete(s.tasks, t.ID)
 	delete(s.standalone, t.ID)
+	delete(s.fetches, t.ID)
 	if t.Node != "" {
 		s.depart(departed{id: t.ID, node: t.Node})
 	}
@@ -149,7 +151,8 @@ func (s *State) createTask(c *CreateTask) Result {
 		if n := s.nodes[t.Node]; n != nil {
 			where = " on node " + n.Name
 		}
-		return Result{Err: failf(ErrExists, "name %s is taken by task %s%s: remove it with 'shoal rm %s'", c.Name, id, where, c.Name)}
+		return Result{Err: failf(ErrExists, "name %s is taken by task %s%s: remove it with %s",
+			c.Name, id, where, advice.RemoveTask.For(c.Name))}
 	}
 	if err := s.checkTaskName(c.Name); err != nil {
 		return Result{Err: err}
@@ -276,6 +279,12 @@ func (s *State) reportTasks(c *ReportTasks) Result {
 	for _, id := range slices.Sorted(maps.Keys(c.Tasks)) {
 		if t := s.tasks[id]; t != nil && t.Node == n.ID {
 			s.report(t, c.Tasks[id], c.Now)
+		}
+	}
+	for _, t := range n.tasks {
+		if c.Complete && t.unconfirmed() {
+			t.Status.State, t.was = t.was, 0
+			s.touchTask(t)
 		}
 	}
 	return Result{}
@@ -441,9 +450,28 @@ func (t *task) publicWhy() string {
 	return text
 }
 
+// unconfirmed reports whether a task's node has returned, and hasn't said yet how the task is.
+func (t *task) unconfirmed() bool {
+	return t.Status.State == spec.TaskAssigned && t.was > spec.TaskAssigned
+}
+
+// Unconfirmed reports whether a node that has returned has tasks that it has said nothing of since.
+func (q Data) Unconfirmed(node string) bool {
+	if n := q.p.s.nodes[node]; n != nil {
+		for _, t := range n.tasks {
+			if t.unconfirmed() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // lose marks a task of a node that is down.
 func (s *State) lose(t *task, now int64) {
-	t.was, t.ended = t.Status.State, now
+	if t.ended = now; s.rules < spec.LevelRules || !t.unconfirmed() {
+		t.was = t.Status.State
+	}
 	t.Status.State = spec.TaskLost
 	t.explain(s.rules, cause.New(cause.NodeDown))
 	defer s.taskEvent(t, spec.TaskLost.String())

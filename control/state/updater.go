@@ -128,6 +128,12 @@ func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool
 				return t, false
 			}
 		case spec.TaskPending:
+			if p.s.fetches.pending(t) && sp.stale != nil {
+				if t.why().Code == cause.NoImage {
+					return t, false
+				}
+				continue
+			}
 			if t != sp.best || sp.ending || awaitsOld(t) || awaitsMove(t) || awaitsTurn(t) || p.waits(sv.v, t) {
 				continue // nobody has looked for its node yet
 			}
@@ -248,7 +254,7 @@ func because(u *updater, sp *slotPlan, t *task, unplaced bool) string {
 	if t.Status.Message != "" {
 		out += ": " + t.Status.Message
 	}
-	if running(sp.stale) && u.Order == spec.StartFirst {
+	if running(sp.stale) && u.Order == spec.StartFirst && t.why().Code != cause.NoImage {
 		out += "; the replica that it replaces runs on: if two can't run at once, use --update-order stop-first"
 	}
 	return out
@@ -376,7 +382,9 @@ func (p *planner) createAfter(sv *servicePlan, sp *slotPlan, attempt int, at int
 	} else if why := p.nowhereBut(sv, sp); why.Code != "" && !p.s.leaves(sp.stale) {
 		o.Cause = why
 	} else if w := p.turnFor(sv, sp); w.Text == "" {
-		defer p.stopEarly(sv, sp)
+		if p.lacksImage(sv, sp) == nil { // else the next plan has a node get it
+			defer p.stopEarly(sv, sp)
+		}
 	} else if sv.held {
 		return
 	} else {
@@ -417,6 +425,8 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 	stopOld := func(why spec.Cause) {
 		if w := p.turnFor(sv, sp); w.Text != "" {
 			why, sv.held = w.cause(), true
+		} else if image := p.imageWait(sv, sp); image.Code != "" {
+			why = image
 		} else {
 			p.stopEarly(sv, sp)
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -155,8 +156,8 @@ func (us users) create(u spec.User, credential *spec.UserKey) Result {
 	}
 	for _, o := range us.byID {
 		if o.ID == u.ID || strings.EqualFold(o.Name, u.Name) {
-			return Result{Err: failf(ErrExists, "user %s exists already: 'shoal user update --invite %[1]s' prints "+
-				"another invitation", u.Name)}
+			return Result{Err: failf(ErrExists, "user %s exists already: %s prints "+
+				"another invitation", u.Name, advice.Invite.For(u.Name))}
 		}
 	}
 	if len(us.byID) >= spec.MaxUsers {

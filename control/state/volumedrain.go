@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -89,16 +90,16 @@ func (vs *volumes) leftBehind(n *node, told []string) (out []Drained) {
 		}
 		if writers := vs.writers(vol, n.ID); len(writers) > 0 {
 			out = append(out, Drained{Service: writers[0], Volume: name, Outcome: spec.DrainLeaves, Message: fmt.Sprintf(
-				"volume %s of service %s stays on %s, because no replica runs on it: move it with 'shoal volume move --from %[3]s %[1]s NODE'",
-				name, writers[0], n.Name)})
+				"volume %s of service %s stays on %s, because no replica runs on it: move it with %s",
+				name, writers[0], n.Name, advice.MoveLeftBehind.For(n.Name, name))})
 		} else if vol.isHome(n.ID) || !slices.ContainsFunc(vol.ranked(), func(o *volumeCopy) bool { return o != c && o.hasData() }) {
 			others = append(others, name)
 		}
 	}
 	if len(others) > 0 {
 		out = append(out, Drained{Volume: others[0], Outcome: spec.DrainLeaves, Message: fmt.Sprintf(
-			"only %s has the data of %s, which no service writes to: 'shoal volume move --from %[1]s %[3]s NODE' moves one",
-			n.Name, volumesText(others), others[0])})
+			"only %s has the data of %s, which no service writes to: %s moves one",
+			n.Name, volumesText(others), advice.MoveLeftBehind.For(n.Name, others[0]))})
 	}
 	return out
 }

@@ -49,6 +49,10 @@ type volumeCopy struct {
 	Lost bool `json:"lost,omitempty" level:"14"`
 	// Extra is the index at which a service got it beside the copy that it had first; 0: it is the first.
 	Extra uint64 `json:"extra,omitempty" level:"14"`
+	// Second is set if it began empty beside a copy that stays another service's.
+	Second bool `json:"second,omitempty" level:"22"`
+	// Imported is the index at which a user imported it, while it can take over from another copy.
+	Imported uint64 `json:"imported,omitempty" level:"22"`
 }
 
 func newLedger() ledger {
@@ -90,7 +94,7 @@ func (l *ledger) drop(v *volume, node string) {
 	if delete(l.byNode[node], v.name); len(l.byNode[node]) == 0 {
 		delete(l.byNode, node)
 	}
-	if len(v.copies) == 0 {
+	if v.promoteSecond(); len(v.copies) == 0 {
 		delete(l.byName, v.name)
 	}
 }
@@ -100,7 +104,7 @@ func (l *ledger) transfer(name, from, to string, index uint64) {
 	v, c := l.ensure(name, to, index)
 	c.Empty, c.Used, c.LeftBy, c.Created, c.Lost, c.Extra = false, index, "", 0, false, 0
 	if old := v.copies[from]; old != nil {
-		c.Extra = old.Extra
+		c.Extra, c.Second = old.Extra, old.Second
 	}
 	v.rehome(from, to, func(string) bool { return true })
 	l.drop(v, from)
@@ -191,10 +195,13 @@ func (c *volumeCopy) rank() uint64 {
 	if c.Empty && !c.Mounted {
 		return 0
 	}
-	if c.Extra != 0 {
+	if c.Second {
 		return 1
 	}
-	return c.Used + 1
+	if c.Extra != 0 {
+		return 2
+	}
+	return c.Used + 2
 }
 
 // hasData reports whether the copy has files that only its node has.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -18,6 +19,9 @@ type Guard struct {
 	Name string
 	Idle bool // no task has it
 }
+
+// waitsForLost reports whether the service's replicas wait for files that their node has lost.
+func (v *service) waitsForLost() bool { return v.waitsForData() && !v.HasEarlierRules() }
 
 func (vs *volumes) guards(node string) (out []Guard) {
 	if !vs.followsData() {
@@ -39,7 +43,7 @@ func (vs *volumes) ofGlobalServices(node string) map[string]bool {
 	if n := vs.env.nodeWithID(node); n != nil {
 		for _, t := range n.tasks {
 			v := vs.env.serviceOf(t)
-			if v == nil || v.removed || !v.Spec.Global() || !v.waitsForData() {
+			if v == nil || v.removed || !v.Spec.Global() || !v.waitsForLost() {
 				continue
 			}
 			for _, name := range t.volumes.Names {
@@ -53,7 +57,7 @@ func (vs *volumes) ofGlobalServices(node string) map[string]bool {
 // lostByGlobal returns why the replica of a global service waits on a node. Its Code is empty if it doesn't.
 func (vs *volumes) lostByGlobal(v *service, n *node) spec.Cause {
 	for _, u := range v.VolumeUses(n.Number) {
-		if c := vs.copyOn(u.Name, n.ID); c != nil && c.Lost && u.Writes && v.waitsForData() {
+		if c := vs.copyOn(u.Name, n.ID); c != nil && c.Lost && u.Writes && v.waitsForLost() {
 			why, hint := vs.lostText(u.Name, c)
 			return cause.New(cause.WaitsForData, cause.Detail, why, cause.Choices, hint)
 		}
@@ -72,7 +76,7 @@ func (vs *volumes) guarded(vol *volume, node string) bool {
 				continue
 			}
 			u := v.use(slot, vol.name)
-			if u.Writes && u.Own && v.waitsForData() {
+			if u.Writes && u.Own && v.waitsForLost() {
 				return true
 			}
 			written, earlier = written || u.Writes, true
@@ -115,40 +119,17 @@ func (vs *volumes) noteLost(name string, n *node) {
 	_, c := vs.ensure(name, n.ID, vs.env.Index())
 	c.Lost = true
 	vs.env.event("volume", "lose", name, name, "node", n.Name)
-}
-
-// missed returns the copies of a volume that replicas wait for in vain, on other nodes than one.
-func (vs *volumes) missed(name, but string) (out []*volumeCopy) {
-	vol := vs.byName[name]
-	if vol == nil {
-		return nil
-	}
-	for _, node := range slices.Sorted(maps.Keys(vol.copies)) {
-		if c := vol.copies[node]; node != but && (c.Lost || c.Removed != "") && vol.isHome(node) {
-			out = append(out, c)
-		}
-	}
-	return out
-}
-
-// replaceMissed makes a copy that a user has imported the home of the replicas whose data is lost.
-func (vs *volumes) replaceMissed(vol *volume, c *volumeCopy) {
-	for _, old := range vs.missed(vol.name, c.Node) {
-		vol.rehome(old.Node, c.Node, func(string) bool { return true })
-		c.Used, c.Extra, c.LeftBy = vs.env.Index(), 0, ""
-		vs.drop(vol, old.Node)
-		vs.touch(old.Node)
-	}
+	vs.takeOver(vs.byName[name])
 }
 
 // lostText says what has become of a copy that is lost or whose node is gone, and what the user can do. It returns
 // empty texts for other copies.
 func (vs *volumes) lostText(volume string, c *volumeCopy) (why, hint string) {
 	name := vs.copyNode(c)
-	restore := fmt.Sprintf("restore a backup with 'shoal volume import --node %s %s'", name, volume)
+	restore := "restore a backup with " + advice.ImportLost.For(name, volume)
 	if c.Lost && c.Removed == "" {
 		return fmt.Sprintf("%s no longer has volume %s", name, volume),
-			fmt.Sprintf("mount its disk again, or %s, or give the data up with 'shoal volume rm --node %s %s'", restore, name, volume)
+			fmt.Sprintf("mount its disk again, or %s, or give the data up with %s", restore, advice.RemoveLost.For(name, volume))
 	}
 	old := vs.env.nodeWithID(c.Node)
 	if n, err := vs.env.node(name); err == nil && n != old && n.Status == spec.NodeReady && (old == nil || old.Status == spec.NodeDown) {
@@ -167,7 +148,7 @@ func (vs *volumes) lostWarnings(vol *volume, told map[string]bool) (out []Volume
 		}
 		if w.Message, w.Hint = vs.lostText(vol.name, c); w.Message == "" {
 			w.Message = fmt.Sprintf("volume %s of service %s is on %s, which was removed from the cluster", vol.name, w.Service, c.Removed)
-			w.Hint = fmt.Sprintf("join it again under that name, or restore a backup with 'shoal volume import %s'", vol.name)
+			w.Hint = "join it again under that name, or restore a backup with " + advice.ImportRemoved.For("NODE", vol.name)
 		}
 		if !told[vol.name] && (c.Lost || vs.guarded(vol, c.Node) && c.hasData()) {
 			out = append(out, w)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -20,7 +21,8 @@ type MoveVolume struct {
 	From   string `json:"from,omitempty" level:"8"` // ref; empty: the node whose copy is in use
 	To     string `json:"to,omitempty" level:"8"`   // ref
 	Cancel bool   `json:"cancel,omitempty" level:"8"`
-	Now    int64  `json:"now,omitempty" level:"8"` // Unix milliseconds, the leader's clock
+	GiveUp bool   `json:"give_up,omitempty" level:"22"` // forget the copy on From instead
+	Now    int64  `json:"now,omitempty" level:"8"`      // Unix milliseconds, the leader's clock
 }
 
 // MoveStep is a node's word that it has done its part of a move's phase.
@@ -185,6 +187,9 @@ func (vs *volumes) move(c *MoveVolume) Result {
 	if !vs.tracked() {
 		return Result{Err: failf(ErrLevel, "moving a volume needs all managers at feature level %d", levelVolumes)}
 	}
+	if c.GiveUp {
+		return vs.giveUp(c.Name, c.From)
+	}
 	if c.Cancel {
 		return vs.cancelMove(c)
 	}
@@ -286,8 +291,8 @@ func (vs *volumes) cancelMove(c *MoveVolume) Result {
 		return Result{Err: failf(ErrInUse, "volume %s is on %s already: move it back after its replica has started",
 			c.Name, vs.env.nodeName(m.To))}
 	case m.Drain:
-		return Result{Err: failf(ErrInUse, "volume %s moves because %s is drained: run 'shoal node update --availability active %[2]s'",
-			c.Name, vs.env.nodeName(m.From))}
+		return Result{Err: failf(ErrInUse, "volume %s moves because %s is drained: run %s",
+			c.Name, vs.env.nodeName(m.From), advice.EndDrain.For(vs.env.nodeName(m.From)))}
 	}
 	vs.setMovePhase(m, spec.MoveFailed, "it was canceled", c.Now)
 	return moveResult(m)

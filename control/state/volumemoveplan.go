@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -238,8 +239,12 @@ func (p *planner) targetObstacle(m *spec.VolumeMove, plans []*servicePlan, to *n
 			return fmt.Sprintf("%s has not removed its copy of volume %s from an earlier move yet", to.Name, name)
 		}
 		c := p.s.volumes.copyOn(name, to.ID)
+		if c != nil && len(p.s.volumes.owners(p.s.volumes.byName[name], c, nil)) > 0 && (!c.Empty || c.Mounted) {
+			return fmt.Sprintf("%s has another volume %s, to which service %s writes", to.Name, name,
+				p.s.volumes.owners(p.s.volumes.byName[name], c, nil)[0])
+		}
 		if c != nil && (!c.Empty || c.Mounted || len(p.s.volumes.holders(to.ID, name)) > 0) {
-			return fmt.Sprintf("%s has another volume %s ('shoal volume rm --node %[1]s %[2]s' deletes it)", to.Name, name)
+			return fmt.Sprintf("%s has another volume %s (%s deletes it)", to.Name, name, advice.RemoveTargetCopy.For(to.Name, name))
 		}
 	}
 	for _, sv := range plans {

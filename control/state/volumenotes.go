@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -24,6 +25,7 @@ type VolumeCopy struct {
 	Lost           bool     // its node no longer has its data
 	Home           bool     // replicas return to it, also those of a service that is created again
 	Away           string   // why its node can't be reached, like "is down"; empty: it can
+	Earlier        bool     // all of its Writers keep the rules of an earlier version
 }
 
 func (vs *volumes) copiesOf(names []string) (out []VolumeCopy) {
@@ -37,8 +39,10 @@ func (vs *volumes) copiesOf(names []string) (out []VolumeCopy) {
 			if n := vs.env.nodeWithID(c.Node); n == nil || n.Status == spec.NodeDown {
 				away = unavailable(n)
 			}
-			out = append(out, VolumeCopy{name, c.Node, vs.copyNode(c), c.Empty, c.Mounted, vs.writers(vol, c.Node), c.Stack,
-				c.Lost, vol.isHome(c.Node), away})
+			writers := vs.writers(vol, c.Node)
+			current := slices.ContainsFunc(writers, func(name string) bool { return !vs.env.serviceNamed(name).HasEarlierRules() })
+			out = append(out, VolumeCopy{name, c.Node, vs.copyNode(c), c.Empty, c.Mounted, writers, c.Stack,
+				c.Lost, vol.isHome(c.Node), away, len(writers) > 0 && (!current || !vs.followsData())})
 		}
 	}
 	slices.SortFunc(out, func(a, b VolumeCopy) int {
@@ -77,8 +81,12 @@ func (s *State) VolumeWarnings() (out []VolumeWarning) {
 	}
 	p := newPlanner(s, 0)
 	for _, name := range slices.Sorted(maps.Keys(s.svcNames)) {
-		if v := s.serviceNamed(name); len(v.Spec.Task.Mounts) > 0 && !v.Spec.Global() {
+		v := s.serviceNamed(name)
+		if len(v.Spec.Task.Mounts) > 0 && !v.Spec.Global() {
 			out = append(out, p.serviceWarnings(v)...)
+		}
+		if w := s.volumes.rulesWarning(v); w.Kind != "" {
+			out = append(out, w)
 		}
 	}
 	told := map[string]bool{}
@@ -98,7 +106,7 @@ func (vs *volumes) warnings(told map[string]bool) (out []VolumeWarning) {
 		if w := vs.env.moveJudge(0).moveWait(m); w.Stalled {
 			out = append(out, VolumeWarning{spec.VolumeHeldUp, m.Volumes[0], "", m.From,
 				fmt.Sprintf("the move of %s to %s %s", volumesText(m.Volumes), vs.env.nodeName(m.To), w.Text),
-				"bring that replica back, or allow more with 'shoal svc update --update-parallelism'", 0})
+				"bring that replica back: its note in 'shoal svc ps' says how", 0})
 		}
 		if n := vs.env.nodeWithID(m.Leftover); n != nil && n.Status != spec.NodeReady {
 			out = append(out, VolumeWarning{spec.VolumeHeldUp, m.Volumes[0], "", n.ID,
@@ -128,7 +136,7 @@ func (p *planner) serviceWarnings(v *service) (out []VolumeWarning) {
 			return append(out, VolumeWarning{spec.VolumeFailsOver, u.Name, name, "",
 				fmt.Sprintf("service %s was created by an earlier version: if the node with volume %s fails, "+
 					"the replica starts on another node without its data", name, u.Name),
-				fmt.Sprintf("run 'shoal svc update --on-missing-volume wait %s', or choose 'empty' to keep this", name), 0})
+				"run " + advice.WaitForData.For(name) + ", or choose 'empty' to keep this", 0})
 		}
 	}
 	return out
@@ -158,8 +166,8 @@ func (p *planner) replicaWarning(v *service, t *task) VolumeWarning {
 		}
 		if _, stuck := p.drainMove(t, n); stuck != "" {
 			w.Kind, w.Message = spec.VolumeStays, stuckText(n, w.Volume, stuck)
-			w.Hint = fmt.Sprintf("the drain goes on when a node can take it; "+
-				"to leave without the data, run 'shoal svc update --on-missing-volume empty %s'", v.Spec.Name)
+			w.Hint = "the drain goes on when a node can take it; to leave without the data, run " +
+				advice.LeaveWithoutData.For(v.Spec.Name)
 		}
 		return w
 	}
@@ -189,28 +197,54 @@ func (vs *volumes) copyWarnings(vol *volume) (out []VolumeWarning) {
 		if c.Empty && !c.Mounted || c.Lost || vs.moveAt(vol.name, c.Node) != nil {
 			continue
 		}
-		name := vs.copyNode(c)
-		remove := fmt.Sprintf("'shoal volume rm --node %s %s'", name, vol.name)
-		lookFirst := fmt.Sprintf("look at it with 'shoal volume export --node %s %s', and remove it with %s", name, vol.name, remove)
-		if now := vs.leftFor(vol, c); now != nil && c.Extra != 0 {
-			out = append(out, VolumeWarning{spec.VolumeUnused, vol.name, c.LeftBy, c.Node,
-				fmt.Sprintf("service %s uses the copy on %s, and %s", c.LeftBy, vs.copyNode(now), leftText(vol.name, name)),
-				lookFirst, 0})
-		} else if now != nil {
-			out = append(out, VolumeWarning{spec.VolumeDiverged, vol.name, c.LeftBy, c.Node,
-				fmt.Sprintf("service %s runs on the copy of volume %s on %s, without the newer data that it left on %s",
-					c.LeftBy, vol.name, vs.copyNode(now), name),
-				fmt.Sprintf("to return to that data, scale %s to 0, run 'shoal volume rm --node %s %s', and scale it up; "+
-					"to give it up, run %s", c.LeftBy, vs.copyNode(now), vol.name, remove), 0})
-		} else if service, now := vs.soleWriter(vol); now != nil && now != c && c.Used == 0 && c.hasData() &&
-			len(vs.holders(c.Node, vol.name)) == 0 {
-			out = append(out, VolumeWarning{spec.VolumeUnused, vol.name, service, c.Node,
-				fmt.Sprintf("service %s uses volume %s on %s, and %s has a volume of that name with other data",
-					service, vol.name, vs.copyNode(now), name),
-				lookFirst, 0})
+		if w := vs.copyWarning(vol, c); w.Kind != "" {
+			out = append(out, w)
 		}
 	}
 	return out
+}
+
+// copyWarning says who doesn't see the data of a copy. Its Kind is empty if nobody misses it. It never proposes to
+// remove a copy that a service uses, or that may be the last one.
+func (vs *volumes) copyWarning(vol *volume, c *volumeCopy) VolumeWarning {
+	if c.Second {
+		return vs.secondWarning(vol, c)
+	}
+	name := vs.copyNode(c)
+	w := VolumeWarning{Kind: spec.VolumeUnused, Volume: vol.name, Service: c.LeftBy, Node: c.Node, Hint: lookAndRemove(name, vol.name)}
+	now := vs.leftFor(vol, c)
+	switch {
+	case now != nil && c.Extra != 0:
+		w.Message = fmt.Sprintf("service %s uses the copy on %s, and %s", c.LeftBy, vs.copyNode(now), leftText(vol.name, name))
+	case now != nil:
+		w.Kind = spec.VolumeDiverged
+		w.Message = fmt.Sprintf("service %s runs on the copy of volume %s on %s, without the newer data that it left on %s",
+			c.LeftBy, vol.name, vs.copyNode(now), name)
+		w.Hint = fmt.Sprintf("to return to that data, scale %s to 0, run %s, and scale it up", c.LeftBy,
+			advice.RemoveNewCopy.For(vs.copyNode(now), vol.name))
+		if len(vs.owners(vol, c, nil)) == 0 {
+			w.Hint += "; to give it up, run " + advice.RemoveLeftCopy.For(name, vol.name)
+		}
+		return w
+	default:
+		if w.Service, now = vs.soleWriter(vol); now == nil || now == c || c.Used != 0 || !c.hasData() ||
+			len(vs.holders(c.Node, vol.name)) > 0 {
+			return VolumeWarning{}
+		}
+		w.Message = fmt.Sprintf("service %s uses volume %s on %s, and %s has a volume of that name with other data",
+			w.Service, vol.name, vs.copyNode(now), name)
+	}
+	if now.Lost || !isReady(vs.env.nodeWithID(now.Node)) {
+		w.Hint = keepHint(vs.copyNode(now))
+	}
+	return w
+}
+
+func keepHint(away string) string { return "keep both while the data on " + away + " is out of reach" }
+
+func lookAndRemove(node, volume string) string {
+	return fmt.Sprintf("look at it with 'shoal volume export --node %s %s', and remove it with %s",
+		node, volume, advice.RemoveUnusedCopy.For(node, volume))
 }
 
 // leftFor returns the copy that a service uses instead of one that it left, or nil.
@@ -237,10 +271,13 @@ func (vs *volumes) soleWriter(vol *volume) (string, *volumeCopy) {
 // VolumeNote returns what the user of a replica should know about its volumes, or "".
 func (s *State) VolumeNote(taskID string) string {
 	t := s.tasks[taskID]
-	if t == nil || len(t.volumes.Names) == 0 || !t.Live() || s.services[t.Service] == nil {
+	if t == nil || len(t.volumes.Names) == 0 || s.services[t.Service] == nil {
 		return ""
 	}
 	v := s.services[t.Service]
+	if !t.Live() && (!v.Spec.Job() || !t.done(v)) {
+		return ""
+	}
 	notes := s.volumes.notes(v, t)
 	if w := newPlanner(s, 0).replicaWarning(v, t); w.Kind != "" {
 		notes = append(notes, w.Message)

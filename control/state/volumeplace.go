@@ -1,7 +1,7 @@
 package state
 
 import (
-	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/cause"
@@ -36,12 +36,17 @@ func (vs *volumes) dataOf(v *service, slot int, u spec.VolumeUse) data {
 	if vol == nil {
 		return d
 	}
-	if home := vol.home(v.Spec.Name, slot, u.Own); home != "" && u.Writes {
+	home := vol.home(v.Spec.Name, slot, u.Own)
+	if c := vs.visited(v, slot, u, vol); c != nil {
+		d.copies, d.mine, d.binds = []*volumeCopy{c}, home == c.Node, true
+		return d
+	}
+	if home != "" && u.Writes {
 		c := vol.copies[home]
 		d.copies, d.mine, d.binds = []*volumeCopy{c}, true, u.Own && !c.Mounted
 		return d
 	}
-	if !u.Writes && vs.followsData() {
+	if !u.Writes && vs.followsData() && !v.HasEarlierRules() {
 		if c := vs.written(vol); c != nil {
 			d.copies, d.reads, d.binds = []*volumeCopy{c}, true, vs.env.hostsAll(v, c.Node)
 			return d
@@ -50,9 +55,14 @@ func (vs *volumes) dataOf(v *service, slot int, u spec.VolumeUse) data {
 	if !u.Own {
 		return d
 	}
-	d.copies, d.mine = vol.newest(), u.Writes
-	for service := range vol.homes {
-		d.mine = d.mine && vs.env.serviceNamed(service) == nil
+	d.copies, d.mine = vs.newestFor(v, vol), u.Writes
+	// The data that a job has left is for the next writer, unless that one can't run there.
+	inherits := vs.knowsSecondWriters() && len(d.copies) > 0 && vs.env.hostsAll(v, d.copies[0].Node)
+	for service, slots := range vol.homes {
+		second := !slices.ContainsFunc(slices.Collect(maps.Values(slots)), func(node string) bool {
+			return !vol.copies[node].Second || d.on(node)
+		})
+		d.mine = d.mine && (vs.env.serviceNamed(service) == nil || inherits && (second || vs.isJob(service)))
 	}
 	d.binds = d.mine && len(d.copies) > 0 && d.copies[0].hasData() &&
 		!slices.ContainsFunc(vs.holders(d.copies[0].Node, u.Name), func(t *task) bool {
@@ -275,84 +285,3 @@ func (p *planner) noteClaims(sv *servicePlan, slot, node int) {
 
 // awaitsMove reports whether a task has no node because its volume is being moved.
 func awaitsMove(t *task) bool { return t.why().Code == cause.WaitsForMove }
-
-// dataOutOfReach says why a replica can't run where its data is, and what its user can do.
-func (p *planner) dataOutOfReach(sv *servicePlan, bound []data) (cause, hint string) {
-	d, service := bound[0], sv.v.Spec.Name
-	c := d.copies[0]
-	name, n := p.s.volumes.copyNode(c), p.s.nodes[c.Node]
-	empty := fmt.Sprintf(", or start without the data: 'shoal svc update --on-missing-volume empty %s'", service)
-	for _, o := range bound {
-		if cause, hint = p.s.volumes.lostText(o.volume, o.copies[0]); cause != "" {
-			return cause, hint + empty
-		}
-	}
-	for _, o := range bound[1:] {
-		if !o.on(c.Node) {
-			return fmt.Sprintf("volume %s is on %s, but volume %s is on %s", d.volume, name, o.volume, p.s.volumes.copyNode(o.copies[0])),
-				fmt.Sprintf("run 'shoal volume move %s %s'", o.volume, name)
-		}
-	}
-	cause = fmt.Sprintf("volume %s is on %s, which %s", d.volume, name, p.refusal(sv, n))
-	switch {
-	case n == nil:
-		hint = "join it again under that name"
-	case n.Status != spec.NodeReady:
-		hint = "bring " + name + " back"
-	case !assignable(n):
-		hint = fmt.Sprintf("run 'shoal node update --availability active %s'", name)
-	default:
-		hint = "change the service or the node"
-	}
-	if n != nil && p.s.pinnedTo(sv.v, n) {
-		return cause, hint
-	}
-	if n != nil && n.Status == spec.NodeReady {
-		hint += fmt.Sprintf(", or move the data with 'shoal volume move %s NODE'", d.volume)
-	}
-	return cause, hint + empty
-}
-
-// refusal says why a node doesn't take a task of the service, as the end of "node2, which …".
-func (p *planner) refusal(sv *servicePlan, n *node) string {
-	if why := unavailable(n); why != "" && (n == nil || n.Status != spec.NodeReady) {
-		return why
-	}
-	for _, r := range sv.rules {
-		switch {
-		case r.fits(n.Node):
-		case slices.Contains(sv.v.Spec.Constraints, r.name):
-			return "doesn't meet constraint " + r.name
-		default:
-			return "lacks " + r.name
-		}
-	}
-	i := p.idx[n.ID]
-	switch holder := p.portTaken(sv, i); {
-	case holder != "":
-		return "has a port of the service published by " + holder
-	case p.enough(sv, i):
-		return "has the maximum of replicas"
-	case p.short(sv, i):
-		return "has " + p.shortage(sv, i)
-	}
-	if why := unavailable(n); why != "" {
-		return why
-	}
-	return "is busy with a move of one of the volumes"
-}
-
-// unavailable says why a node takes no new tasks, as the end of "node2 …"; "" if it does.
-func unavailable(n *node) string {
-	switch {
-	case n == nil:
-		return "was removed from the cluster"
-	case n.Status != spec.NodeReady:
-		return "is down"
-	case n.Availability == spec.AvailabilityDrain:
-		return "is drained"
-	case n.Availability != spec.AvailabilityActive:
-		return "is paused"
-	}
-	return ""
-}

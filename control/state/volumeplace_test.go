@@ -252,7 +252,7 @@ func TestEarlierServicesKeepFailingOver(t *testing.T) {
 	d.change(id, onMissing(spec.MissingVolumeWait))
 	d.down(home)
 	d.rest()
-	d.wantWarnings("waits", "diverged")
+	d.wantWarnings("waits", "earlier-rules", "diverged")
 	d.checkReplay(len(d.log) / 2)
 }
 
@@ -274,6 +274,8 @@ func TestFirstReplicaFindsItsVolume(t *testing.T) {
 	}
 	task, _ := d.only(d.database("other", 1, constrained("node.name==n3")))
 	d.wantText(d.s.VolumeNote(task.ID), "another service uses the copy on n2")
+	d.wantWarnings("and a second copy on n3")
+	d.change(task.Service, onMissing(spec.MissingVolumeWait))
 	d.wantWarnings()
 }
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -85,7 +86,8 @@ func (q Data) Queued(ref string) (out []Queued) {
 			}
 		}
 		limit, _ := p.budget(v)
-		if barred[v.ID].Stalled || limit > 0 && limit < v.Spec.Replicas && !slices.ContainsFunc(v.slot(t.Slot), placed) {
+		fetching := slices.ContainsFunc(v.slot(t.Slot), p.s.fetches.pending)
+		if barred[v.ID].Stalled || fetching || limit > 0 && limit < v.Spec.Replicas && !slices.ContainsFunc(v.slot(t.Slot), placed) {
 			left[v.ID]++
 		}
 	}
@@ -122,11 +124,11 @@ func (p *planner) majorityWarning(v *service) VolumeWarning {
 		if n == nil || 2*members <= v.Spec.Replicas || p.s.pinnedTo(v, n) {
 			continue
 		}
-		hint := fmt.Sprintf("add a node or make one active, and run 'shoal volume move %s NODE'", volume[node])
+		hint := "add a node or make one active, and run " + advice.MoveMember.For(volume[node], "NODE")
 		sv := p.known(v)
 		for i, o := range p.nodes {
 			if p.couldTake(sv, i) && on[o.ID]+1 < members {
-				hint = fmt.Sprintf("run 'shoal volume move %s %s'", volume[node], o.Name)
+				hint = "run " + advice.MoveMember.For(volume[node], o.Name)
 			}
 		}
 		return VolumeWarning{Kind: spec.VolumeMajority, Volume: volume[node], Service: v.Spec.Name, Node: node, Hint: hint,

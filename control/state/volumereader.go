@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -30,7 +31,8 @@ func (vs *volumes) written(vol *volume) *volumeCopy {
 		v := vs.env.serviceNamed(service)
 		for slot, node := range slots {
 			switch u := v.use(slot, vol.name); {
-			case !u.Writes:
+			case vol.copies[node].Second:
+			case !u.Writes, v.Spec.Job() && vs.knowsSecondWriters():
 				earlier[node] = true
 			case !u.Own:
 				return nil
@@ -72,7 +74,7 @@ func (vs *volumes) astray(v *service, t *task) (data, bool) {
 // returns reports whether a reader's task is to be replaced by one on the node with the data.
 func (vs *volumes) returns(v *service, t *task) bool {
 	d, ok := vs.astray(v, t)
-	return ok && d.binds && v.waitsForData() && !d.copies[0].Lost && assignable(vs.env.nodeWithID(d.copies[0].Node))
+	return ok && d.binds && !t.volumes.Stays && v.waitsForData() && !d.copies[0].Lost && assignable(vs.env.nodeWithID(d.copies[0].Node))
 }
 
 // carried reports whether a drain takes a volume along for its readers. It doesn't if a writer is pinned to the node,
@@ -122,7 +124,9 @@ func (vs *volumes) readerWarning(v *service, t *task) VolumeWarning {
 		w.Hint = fmt.Sprintf("let all replicas of %s run on %s, and bring its volumes together with 'shoal volume move'",
 			v.Spec.Name, vs.copyNode(c))
 	case !v.waitsForData():
-		w.Hint = fmt.Sprintf("run 'shoal svc update --on-missing-volume wait %s'", v.Spec.Name)
+		w.Hint = "run " + advice.WaitForData.For(v.Spec.Name)
+	case t.volumes.Stays:
+		w.Hint = fmt.Sprintf("it goes to %s with its next update", vs.copyNode(c))
 	default:
 		w.Hint = fmt.Sprintf("it returns to %s when that node can take it", vs.copyNode(c))
 	}

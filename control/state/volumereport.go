@@ -82,7 +82,8 @@ func (vs *volumes) isNews(node string, index uint64, f FoundVolume, held map[str
 	if f.Lost {
 		return c != nil && c.Version <= index && c.hasData() && !c.Lost
 	}
-	if f.Imported && len(vs.missed(f.Name, node)) > 0 {
+	if f.Imported && (len(vs.missed(f.Name, node)) > 0 || vs.mayTakeOver(f.Name, node)) ||
+		held[f.Name] && vs.outdatesBackup(f.Name, node, index) {
 		return true
 	}
 	if c == nil {
@@ -124,6 +125,9 @@ func (vs *volumes) report(c *ReportVolumes) Result {
 		if f.Lost {
 			vs.noteLost(f.Name, n)
 		} else {
+			if vs.outdatesBackup(f.Name, n.ID, c.Index) {
+				vs.byName[f.Name].forgetBackups()
+			}
 			vs.noteFound(f, n, known, held[f.Name])
 		}
 		vs.replanReaders(f.Name)
@@ -147,7 +151,7 @@ func (vs *volumes) noteFound(f FoundVolume, n *node, known, held bool) {
 		vs.inherit(vol, n)
 	}
 	if f.Imported {
-		vs.replaceMissed(vol, here)
+		vs.noteImport(vol, here)
 	}
 }
 

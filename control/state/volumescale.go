@@ -51,7 +51,7 @@ func older(a, b *volumeCopy) bool {
 // noteExtra records whether a copy on which a replica starts is the first one of its service.
 func (vs *volumes) noteExtra(v *service, own bool, vol *volume, c *volumeCopy) {
 	if own {
-		c.Extra = 0
+		vs.makeFirst(v, vol, c)
 		return
 	}
 	for _, o := range vol.copies {
@@ -95,7 +95,8 @@ func (vs *volumes) dropHomes(v *service, slot int) {
 		vs.leaveCopies(v, vol, had)
 		if nodes := slices.Compact(slices.Sorted(maps.Values(homes))); len(nodes) == 1 {
 			_, c := vs.ensure(vol.name, nodes[0], vs.env.Index())
-			c.Extra, c.Used = 0, vs.env.Index()
+			vs.makeFirst(v, vol, c)
+			c.Used = vs.env.Index()
 			vs.env.replanAll() // for its readers
 		}
 	}

@@ -25,6 +25,8 @@ type taskVolumes struct {
 	Opened bool `json:"opened,omitempty" level:"8"`
 	// Lacks is the data that it started without; nil: none.
 	Lacks *lack `json:"lacks,omitempty" level:"8"`
+	// Stays is set for a reader that only an upgrade would have moved.
+	Stays bool `json:"stays,omitempty" level:"22"`
 }
 
 // lack is a copy of a volume that a replica should have started on.
@@ -119,6 +121,7 @@ func (vs *volumes) open(t *task) {
 		case vs.replaced(v, t) && vol.home(v.Spec.Name, t.Slot, u.Own) != "":
 			c.LeftBy = v.Spec.Name // it ran while its node was cut off
 		default:
+			vs.noteSecond(v, t.Slot, u, vol, c)
 			vs.noteLack(v, t, u, vol, c)
 			vs.settleOn(v, t.Slot, u, vol, c)
 			if c.Lost && !vs.guarded(vol, t.Node) {
@@ -153,7 +156,7 @@ func (vs *volumes) noteLack(v *service, t *task, u spec.VolumeUse, vol *volume, 
 	if had.Lost {
 		message = fmt.Sprintf("started on %s of volume %s: %s has lost the one with its data", what, u.Name, vs.copyNode(had))
 	}
-	if data.mine {
+	if data.mine && !c.Second {
 		had.LeftBy = v.Spec.Name
 		vol.rehome(had.Node, "", func(service string) bool { return vs.env.serviceNamed(service) == nil })
 	} else {
@@ -171,6 +174,7 @@ func (vs *volumes) setLack(v *service, t *task, l lack) {
 // settleOn makes a copy the home of a slot.
 func (vs *volumes) settleOn(v *service, slot int, u spec.VolumeUse, vol *volume, c *volumeCopy) {
 	var had map[int]string
+	vol.forgetBackups()
 	if vs.followsData() {
 		vs.noteExtra(v, u.Own, vol, c)
 		if u.Own && len(vol.copies) > 1 {
@@ -209,6 +213,7 @@ func (vs *volumes) writers(vol *volume, node string) (out []string) {
 func (vs *volumes) orphan(n *node) {
 	for _, vol := range vs.byNode[n.ID] {
 		vol.copies[n.ID].Removed = n.Name
+		vs.takeOver(vol)
 		vs.dropOrphansOf(vol)
 	}
 	delete(vs.changed, n.ID)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -131,7 +132,7 @@ func (w *writers) unleased(tasks []*task) (_ *task, node string) {
 
 // unleasedChoices says how to end the wait for a task without a lease.
 func unleasedChoices(node string) string {
-	return fmt.Sprintf("bring %s back, or make sure that it is off and run 'shoal node rm %[1]s'", node)
+	return fmt.Sprintf("bring %s back, or make sure that it is off and run %s", node, advice.RemoveWritersNode.For(node))
 }
 
 // check refuses to make a service a single writer if its replicas would then be stopped, and wait without an end.

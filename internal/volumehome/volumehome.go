@@ -67,6 +67,8 @@ func (p Places) Elsewhere(name string, anyData bool) []*shoalv1.VolumeCopy {
 		return nil
 	case len(own) > 0 && (len(meant[0].GetWriters()) == 0 || own[0].GetMounted()):
 		return nil // no service uses the others now, or all nodes mount the same files
+	case meant[0].GetEarlier() && (len(own) > 0 || !anyData):
+		return nil // scripts from the time of that service mean this node
 	}
 	return meant
 }
@@ -96,6 +98,25 @@ func (p Places) Mismatch(name, node string) string {
 		return ""
 	}
 	return fmt.Sprintf("%s: the volume of that name on %s is another one", Describe(used), node)
+}
+
+// Rival warns that this node's copy of a volume is in use, and that other services write to another one. It returns ""
+// if they don't.
+func (p Places) Rival(name string) string {
+	used := p.InUse(name)
+	i := slices.IndexFunc(used, p.here)
+	if i < 0 || used[i].GetMounted() {
+		return ""
+	}
+	own := used[i]
+	others := slices.DeleteFunc(used, func(c *shoalv1.VolumeCopy) bool {
+		return c == own || slices.ContainsFunc(c.GetWriters(), func(w string) bool { return slices.Contains(own.GetWriters(), w) })
+	})
+	if len(others) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s, and %s: this command takes the first, unless you choose with --node",
+		Describe([]*shoalv1.VolumeCopy{own}), Describe(others))
 }
 
 // Named returns the names of a container's volumes whose files are on its node.

@@ -4440,8 +4440,11 @@ type Service struct {
 	SlotAddrs       []*SlotAddrs           `protobuf:"bytes,101,rep,name=slot_addrs,json=slotAddrs,proto3" json:"slot_addrs,omitempty"`
 	StableByDefault bool                   `protobuf:"varint,102,opt,name=stable_by_default,json=stableByDefault,proto3" json:"stable_by_default,omitempty"`
 	Outside         *Outside               `protobuf:"bytes,120,opt,name=outside,proto3" json:"outside,omitempty"` // absent without backends; running and desired then count the backends
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// earlier: it keeps the rules of a version before feature level 14. kept: a user has chosen that. Empty: current ones
+	Rules         string   `protobuf:"bytes,121,opt,name=rules,proto3" json:"rules,omitempty"`
+	Warnings      []string `protobuf:"bytes,122,rep,name=warnings,proto3" json:"warnings,omitempty"` // about the change, only in the answer of UpdateService
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Service) Reset() {
@@ -4645,6 +4648,20 @@ func (x *Service) GetStableByDefault() bool {
 func (x *Service) GetOutside() *Outside {
 	if x != nil {
 		return x.Outside
+	}
+	return nil
+}
+
+func (x *Service) GetRules() string {
+	if x != nil {
+		return x.Rules
+	}
+	return ""
+}
+
+func (x *Service) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -10449,6 +10466,7 @@ type UpdateServiceRequest struct {
 	Promote       bool                   `protobuf:"varint,96,opt,name=promote,proto3" json:"promote,omitempty"`                       // finish the update that a canary began
 	Rebalance     bool                   `protobuf:"varint,6,opt,name=rebalance,proto3" json:"rebalance,omitempty"`                    // have replicas replaced until they are spread as new ones would be
 	RoutesFrom    []string               `protobuf:"bytes,7,rep,name=routes_from,json=routesFrom,proto3" json:"routes_from,omitempty"` // services that lose the routes of spec in the same step
+	Rules         string                 `protobuf:"bytes,8,opt,name=rules,proto3" json:"rules,omitempty"`                             // instead of all else: current or kept, see Service.rules
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10544,6 +10562,13 @@ func (x *UpdateServiceRequest) GetRoutesFrom() []string {
 		return x.RoutesFrom
 	}
 	return nil
+}
+
+func (x *UpdateServiceRequest) GetRules() string {
+	if x != nil {
+		return x.Rules
+	}
+	return ""
 }
 
 type UpdateServiceResponse struct {
@@ -15799,6 +15824,7 @@ type VolumeCopy struct {
 	Home          bool                   `protobuf:"varint,10,opt,name=home,proto3" json:"home,omitempty"`                           // replicas return to it, also those of a service that is created again
 	Imported      bool                   `protobuf:"varint,11,opt,name=imported,proto3" json:"imported,omitempty"`                   // in a node's list only: a user has imported it since the last list
 	Away          string                 `protobuf:"bytes,12,opt,name=away,proto3" json:"away,omitempty"`                            // why its node can't be reached, like "is down"; empty: it can
+	Earlier       bool                   `protobuf:"varint,13,opt,name=earlier,proto3" json:"earlier,omitempty"`                     // all of its writers keep the rules of an earlier version
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15915,6 +15941,13 @@ func (x *VolumeCopy) GetAway() string {
 		return x.Away
 	}
 	return ""
+}
+
+func (x *VolumeCopy) GetEarlier() bool {
+	if x != nil {
+		return x.Earlier
+	}
+	return false
 }
 
 // VolumeMove takes volumes, and the replicas that write to them, to another node (spec.VolumeMove).
@@ -16081,6 +16114,7 @@ type VolumeWarning struct {
 	// unused: there is a second copy. fails-over: the service would start without its data.
 	// stays: a replica can't leave its node. move: a move is held up. lost: the node no longer has the data.
 	// reader: a replica reads another copy than the one that is written. majority: one node has most members.
+	// earlier-rules: the service keeps the rules of an earlier version.
 	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Volume        string `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
 	Service       string `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"` // name
@@ -16311,9 +16345,10 @@ type MoveVolumeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // as of CreateServiceRequest
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	To            string                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`          // ID or name
-	From          string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`      // ID or name; empty: the node whose copy is in use
-	Cancel        bool                   `protobuf:"varint,5,opt,name=cancel,proto3" json:"cancel,omitempty"` // end the volume's move instead
+	To            string                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`                        // ID or name
+	From          string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`                    // ID or name; empty: the node whose copy is in use
+	Cancel        bool                   `protobuf:"varint,5,opt,name=cancel,proto3" json:"cancel,omitempty"`               // end the volume's move instead
+	GiveUp        bool                   `protobuf:"varint,6,opt,name=give_up,json=giveUp,proto3" json:"give_up,omitempty"` // instead, forget the copy on from, which is down or removed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16379,6 +16414,13 @@ func (x *MoveVolumeRequest) GetFrom() string {
 func (x *MoveVolumeRequest) GetCancel() bool {
 	if x != nil {
 		return x.Cancel
+	}
+	return false
+}
+
+func (x *MoveVolumeRequest) GetGiveUp() bool {
+	if x != nil {
+		return x.GiveUp
 	}
 	return false
 }
@@ -16535,7 +16577,8 @@ type SyncVolumesResponse struct {
 	Images        []*SyncVolumesResponse_Image `protobuf:"bytes,4,rep,name=images,proto3" json:"images,omitempty"`
 	Guards        []*SyncVolumesResponse_Guard `protobuf:"bytes,5,rep,name=guards,proto3" json:"guards,omitempty"`
 	Located       []*VolumeCopy                `protobuf:"bytes,6,rep,name=located,proto3" json:"located,omitempty"`
-	Needed        []string                     `protobuf:"bytes,7,rep,name=needed,proto3" json:"needed,omitempty"` // names
+	Needed        []string                     `protobuf:"bytes,7,rep,name=needed,proto3" json:"needed,omitempty"`   // names
+	Fetches       []*SyncVolumesResponse_Image `protobuf:"bytes,8,rep,name=fetches,proto3" json:"fetches,omitempty"` // for tasks that have no node yet. Move is the task's ID, also in the step that answers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16615,6 +16658,13 @@ func (x *SyncVolumesResponse) GetLocated() []*VolumeCopy {
 func (x *SyncVolumesResponse) GetNeeded() []string {
 	if x != nil {
 		return x.Needed
+	}
+	return nil
+}
+
+func (x *SyncVolumesResponse) GetFetches() []*SyncVolumesResponse_Image {
+	if x != nil {
+		return x.Fetches
 	}
 	return nil
 }
@@ -20679,7 +20729,8 @@ type ImageRemoveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Image         string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
 	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
-	KeepNeeded    bool                   `protobuf:"varint,3,opt,name=keep_needed,json=keepNeeded,proto3" json:"keep_needed,omitempty"` // even force doesn't destroy an image that a service can still need
+	KeepNeeded    bool                   `protobuf:"varint,3,opt,name=keep_needed,json=keepNeeded,proto3" json:"keep_needed,omitempty"`     // even force doesn't destroy an image that a service can still need
+	UntagNeeded   bool                   `protobuf:"varint,10,opt,name=untag_needed,json=untagNeeded,proto3" json:"untag_needed,omitempty"` // where the removal of a needed image would be refused, remove only its unneeded tags
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -20731,6 +20782,13 @@ func (x *ImageRemoveRequest) GetForce() bool {
 func (x *ImageRemoveRequest) GetKeepNeeded() bool {
 	if x != nil {
 		return x.KeepNeeded
+	}
+	return false
+}
+
+func (x *ImageRemoveRequest) GetUntagNeeded() bool {
+	if x != nil {
+		return x.UntagNeeded
 	}
 	return false
 }
@@ -21876,6 +21934,7 @@ type VolumeExportRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	NoPause       bool                   `protobuf:"varint,2,opt,name=no_pause,json=noPause,proto3" json:"no_pause,omitempty"` // read the files while their writers run: the archive is not of one moment
+	TempDir       string                 `protobuf:"bytes,3,opt,name=temp_dir,json=tempDir,proto3" json:"temp_dir,omitempty"`  // directory of the node for the temporary copy; only for admins
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -21924,12 +21983,20 @@ func (x *VolumeExportRequest) GetNoPause() bool {
 	return false
 }
 
+func (x *VolumeExportRequest) GetTempDir() string {
+	if x != nil {
+		return x.TempDir
+	}
+	return ""
+}
+
 type VolumeExportResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`                          // of a tar archive
-	CanPause      bool                   `protobuf:"varint,2,opt,name=can_pause,json=canPause,proto3" json:"can_pause,omitempty"` // in the first message. Older nodes never pause the writers
-	Note          string                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`                          // for the user, like how long the writers were paused
-	Warning       string                 `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`                    // why the archive may not be of one moment
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`                                  // of a tar archive
+	CanPause      bool                   `protobuf:"varint,2,opt,name=can_pause,json=canPause,proto3" json:"can_pause,omitempty"`         // in the first message. Older nodes never pause the writers
+	Note          string                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`                                  // for the user, like how long the writers were paused
+	Warning       string                 `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`                            // why the archive may not be of one moment
+	HasTempDir    bool                   `protobuf:"varint,5,opt,name=has_temp_dir,json=hasTempDir,proto3" json:"has_temp_dir,omitempty"` // in the first message. Older nodes ignore temp_dir
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -21990,6 +22057,13 @@ func (x *VolumeExportResponse) GetWarning() string {
 		return x.Warning
 	}
 	return ""
+}
+
+func (x *VolumeExportResponse) GetHasTempDir() bool {
+	if x != nil {
+		return x.HasTempDir
+	}
+	return false
 }
 
 type VolumeImportRequest struct {
@@ -26655,7 +26729,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05cause\x18\x06 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\"6\n" +
 	"\x04VIPs\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
-	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\x80\a\n" +
+	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xb2\a\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x04spec\x18\x02 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\"\n" +
@@ -26686,7 +26760,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"slot_addrs\x18e \x03(\v2\x13.shoal.v1.SlotAddrsR\tslotAddrs\x12*\n" +
 	"\x11stable_by_default\x18f \x01(\bR\x0fstableByDefault\x12+\n" +
-	"\aoutside\x18x \x01(\v2\x11.shoal.v1.OutsideR\aoutside\"\xa5\x01\n" +
+	"\aoutside\x18x \x01(\v2\x11.shoal.v1.OutsideR\aoutside\x12\x14\n" +
+	"\x05rules\x18y \x01(\tR\x05rules\x12\x1a\n" +
+	"\bwarnings\x18z \x03(\tR\bwarnings\"\xa5\x01\n" +
 	"\tNameScope\x12\x14\n" +
 	"\x05stack\x18\x01 \x01(\tR\x05stack\x125\n" +
 	"\aprivate\x18\x02 \x03(\v2\x1b.shoal.v1.NameScope.PrivateR\aprivate\x12\x12\n" +
@@ -27201,7 +27277,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04spec\x18\x01 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\"D\n" +
 	"\x15CreateServiceResponse\x12+\n" +
-	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"\xc1\x02\n" +
+	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"\xd7\x02\n" +
 	"\x14UpdateServiceRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12)\n" +
@@ -27212,7 +27288,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\apromote\x18` \x01(\bR\apromote\x12\x1c\n" +
 	"\trebalance\x18\x06 \x01(\bR\trebalance\x12\x1f\n" +
 	"\vroutes_from\x18\a \x03(\tR\n" +
-	"routesFromB\v\n" +
+	"routesFrom\x12\x14\n" +
+	"\x05rules\x18\b \x01(\tR\x05rulesB\v\n" +
 	"\t_replicas\"D\n" +
 	"\x15UpdateServiceResponse\x12+\n" +
 	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\")\n" +
@@ -27636,7 +27713,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06permit\x18\x03 \x01(\fR\x06permit\x12\x16\n" +
 	"\x06worker\x18\x04 \x01(\tR\x06worker\x12#\n" +
 	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\x12\x1b\n" +
-	"\tpulled_ms\x18\x06 \x01(\x03R\bpulledMs\"\xa8\x02\n" +
+	"\tpulled_ms\x18\x06 \x01(\x03R\bpulledMs\"\xc2\x02\n" +
 	"\n" +
 	"VolumeCopy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -27652,7 +27729,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04home\x18\n" +
 	" \x01(\bR\x04home\x12\x1a\n" +
 	"\bimported\x18\v \x01(\bR\bimported\x12\x12\n" +
-	"\x04away\x18\f \x01(\tR\x04away\"\x8c\x03\n" +
+	"\x04away\x18\f \x01(\tR\x04away\x12\x18\n" +
+	"\aearlier\x18\r \x01(\bR\aearlier\"\x8c\x03\n" +
 	"\n" +
 	"VolumeMove\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -27701,13 +27779,14 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x18\n" +
 	"\aoutcome\x18\x04 \x01(\tR\aoutcome\x12\x18\n" +
-	"\amessage\x18\x05 \x01(\tR\amessage\"s\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\"\x8c\x01\n" +
 	"\x11MoveVolumeRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\tR\x02to\x12\x12\n" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x16\n" +
-	"\x06cancel\x18\x05 \x01(\bR\x06cancel\">\n" +
+	"\x06cancel\x18\x05 \x01(\bR\x06cancel\x12\x17\n" +
+	"\agive_up\x18\x06 \x01(\bR\x06giveUp\">\n" +
 	"\x12MoveVolumeResponse\x12(\n" +
 	"\x04move\x18\x01 \x01(\v2\x14.shoal.v1.VolumeMoveR\x04move\"\x94\x03\n" +
 	"\x12SyncVolumesRequest\x12\x12\n" +
@@ -27725,7 +27804,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12!\n" +
 	"\fcopied_bytes\x18\x04 \x01(\x03R\vcopiedBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x05 \x01(\x03R\n" +
-	"totalBytes\"\xce\x03\n" +
+	"totalBytes\"\x8d\x04\n" +
 	"\x13SyncVolumesResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x04R\achanged\x12*\n" +
@@ -27733,7 +27812,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06images\x18\x04 \x03(\v2#.shoal.v1.SyncVolumesResponse.ImageR\x06images\x12;\n" +
 	"\x06guards\x18\x05 \x03(\v2#.shoal.v1.SyncVolumesResponse.GuardR\x06guards\x12.\n" +
 	"\alocated\x18\x06 \x03(\v2\x14.shoal.v1.VolumeCopyR\alocated\x12\x16\n" +
-	"\x06needed\x18\a \x03(\tR\x06needed\x1a/\n" +
+	"\x06needed\x18\a \x03(\tR\x06needed\x12=\n" +
+	"\afetches\x18\b \x03(\v2#.shoal.v1.SyncVolumesResponse.ImageR\afetches\x1a/\n" +
 	"\x05Guard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04idle\x18\x02 \x01(\bR\x04idle\x1ah\n" +
@@ -28133,12 +28213,14 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x1b\n" +
 	"\tpulled_ms\x18\x02 \x01(\x03R\bpulledMs\x12%\n" +
 	"\x0eregistry_error\x18\x03 \x01(\tR\rregistryError\x12\x16\n" +
-	"\x06loaded\x18\x04 \x01(\bR\x06loaded\"a\n" +
+	"\x06loaded\x18\x04 \x01(\bR\x06loaded\"\x84\x01\n" +
 	"\x12ImageRemoveRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x1f\n" +
 	"\vkeep_needed\x18\x03 \x01(\bR\n" +
-	"keepNeeded\"B\n" +
+	"keepNeeded\x12!\n" +
+	"\funtag_needed\x18\n" +
+	" \x01(\bR\vuntagNeeded\"B\n" +
 	"\x11ImagePruneRequest\x12\x10\n" +
 	"\x03all\x18\x01 \x01(\bR\x03all\x12\x1b\n" +
 	"\tunused_ms\x18\x02 \x01(\x03R\bunusedMs\"q\n" +
@@ -28227,15 +28309,18 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x13VolumeRemoveRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x16\n" +
-	"\x14VolumeRemoveResponse\"D\n" +
+	"\x14VolumeRemoveResponse\"_\n" +
 	"\x13VolumeExportRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
-	"\bno_pause\x18\x02 \x01(\bR\anoPause\"u\n" +
+	"\bno_pause\x18\x02 \x01(\bR\anoPause\x12\x19\n" +
+	"\btemp_dir\x18\x03 \x01(\tR\atempDir\"\x97\x01\n" +
 	"\x14VolumeExportResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1b\n" +
 	"\tcan_pause\x18\x02 \x01(\bR\bcanPause\x12\x12\n" +
 	"\x04note\x18\x03 \x01(\tR\x04note\x12\x18\n" +
-	"\awarning\x18\x04 \x01(\tR\awarning\"=\n" +
+	"\awarning\x18\x04 \x01(\tR\awarning\x12 \n" +
+	"\fhas_temp_dir\x18\x05 \x01(\bR\n" +
+	"hasTempDir\"=\n" +
 	"\x13VolumeImportRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\x16\n" +
@@ -29229,350 +29314,351 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	396, // 241: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
 	395, // 242: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
 	223, // 243: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	397, // 244: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	398, // 245: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	238, // 246: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	242, // 247: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	53,  // 248: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	400, // 249: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	242, // 250: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	52,  // 251: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	58,  // 252: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	248, // 253: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 254: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	58,  // 255: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	401, // 256: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	52,  // 257: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	132, // 258: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	402, // 259: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	403, // 260: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	404, // 261: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	407, // 262: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	408, // 263: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	409, // 264: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	410, // 265: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	265, // 266: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	52,  // 267: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	16,  // 268: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	411, // 269: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	56,  // 270: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	412, // 271: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	288, // 272: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	293, // 273: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	52,  // 274: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	293, // 275: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	288, // 276: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	413, // 277: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	414, // 278: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	312, // 279: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	223, // 280: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	415, // 281: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	416, // 282: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	312, // 283: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	417, // 284: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	60,  // 285: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	330, // 286: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	60,  // 287: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
-	60,  // 288: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	60,  // 289: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	60,  // 290: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	418, // 291: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	419, // 292: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	420, // 293: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
-	2,   // 294: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
-	360, // 295: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
-	363, // 296: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	56,  // 297: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	53,  // 298: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	46,  // 299: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	52,  // 300: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	399, // 301: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	405, // 302: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	406, // 303: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	265, // 304: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 305: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	52,  // 306: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	102, // 307: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	104, // 308: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	106, // 309: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	108, // 310: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
-	125, // 311: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	127, // 312: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	115, // 313: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	117, // 314: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	119, // 315: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	121, // 316: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	123, // 317: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	133, // 318: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	135, // 319: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	137, // 320: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	139, // 321: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	141, // 322: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	143, // 323: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	145, // 324: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	147, // 325: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	149, // 326: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	151, // 327: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	190, // 328: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	192, // 329: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	194, // 330: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	196, // 331: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	198, // 332: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	200, // 333: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	202, // 334: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	226, // 335: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	228, // 336: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	29,  // 337: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	31,  // 338: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	33,  // 339: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	35,  // 340: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	37,  // 341: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	39,  // 342: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	41,  // 343: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	205, // 344: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	162, // 345: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	164, // 346: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	166, // 347: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	131, // 348: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	129, // 349: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	63,  // 350: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	67,  // 351: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	341, // 352: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
-	178, // 353: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	180, // 354: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	182, // 355: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	186, // 356: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	7,   // 357: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	110, // 358: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
-	65,  // 359: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	184, // 360: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	286, // 361: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	74,  // 362: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	76,  // 363: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	78,  // 364: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	80,  // 365: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	82,  // 366: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	83,  // 367: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	85,  // 368: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	87,  // 369: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	93,  // 370: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	89,  // 371: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	95,  // 372: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	97,  // 373: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	100, // 374: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	173, // 375: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	176, // 376: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	168, // 377: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	170, // 378: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	188, // 379: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	207, // 380: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	211, // 381: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	214, // 382: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	221, // 383: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	217, // 384: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	219, // 385: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	230, // 386: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	152, // 387: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	154, // 388: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	156, // 389: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	3,   // 390: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
-	158, // 391: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	69,  // 392: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	289, // 393: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	291, // 394: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	294, // 395: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	296, // 396: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	298, // 397: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	299, // 398: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	301, // 399: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	303, // 400: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	305, // 401: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	307, // 402: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	309, // 403: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	310, // 404: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	251, // 405: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	253, // 406: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	313, // 407: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	315, // 408: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	317, // 409: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	319, // 410: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	321, // 411: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	323, // 412: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	259, // 413: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	260, // 414: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	266, // 415: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	268, // 416: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	263, // 417: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	284, // 418: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	270, // 419: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	272, // 420: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	274, // 421: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	276, // 422: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	278, // 423: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	280, // 424: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	282, // 425: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	244, // 426: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	246, // 427: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	131, // 428: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	249, // 429: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	255, // 430: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	257, // 431: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	239, // 432: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	240, // 433: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	236, // 434: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	232, // 435: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	234, // 436: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	337, // 437: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	328, // 438: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	331, // 439: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	333, // 440: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	335, // 441: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	337, // 442: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	326, // 443: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	325, // 444: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	103, // 445: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	105, // 446: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	107, // 447: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	109, // 448: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
-	126, // 449: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	128, // 450: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	116, // 451: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	118, // 452: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	120, // 453: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	122, // 454: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	124, // 455: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	134, // 456: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	136, // 457: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	138, // 458: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	140, // 459: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	142, // 460: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	144, // 461: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	146, // 462: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	148, // 463: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	150, // 464: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	161, // 465: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	191, // 466: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	193, // 467: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	195, // 468: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	197, // 469: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	199, // 470: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	201, // 471: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	203, // 472: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	227, // 473: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	229, // 474: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	30,  // 475: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	32,  // 476: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	34,  // 477: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	36,  // 478: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	38,  // 479: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	40,  // 480: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	42,  // 481: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	206, // 482: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	163, // 483: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	165, // 484: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	167, // 485: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	132, // 486: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	130, // 487: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	64,  // 488: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	68,  // 489: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	342, // 490: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
-	179, // 491: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	181, // 492: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	183, // 493: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	187, // 494: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	8,   // 495: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	111, // 496: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
-	66,  // 497: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	185, // 498: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	287, // 499: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	75,  // 500: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	77,  // 501: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	79,  // 502: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	81,  // 503: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	84,  // 504: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	84,  // 505: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	86,  // 506: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	88,  // 507: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	94,  // 508: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	90,  // 509: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	96,  // 510: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	98,  // 511: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	101, // 512: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	174, // 513: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	177, // 514: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	169, // 515: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	171, // 516: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	189, // 517: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	208, // 518: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	213, // 519: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	215, // 520: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	222, // 521: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	218, // 522: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	220, // 523: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	231, // 524: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	153, // 525: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	155, // 526: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	157, // 527: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	4,   // 528: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
-	159, // 529: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	70,  // 530: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	290, // 531: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	292, // 532: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	295, // 533: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	297, // 534: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	300, // 535: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	300, // 536: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	302, // 537: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	304, // 538: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	306, // 539: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	308, // 540: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	292, // 541: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	311, // 542: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	252, // 543: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	254, // 544: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	314, // 545: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	316, // 546: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	318, // 547: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	320, // 548: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	322, // 549: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	324, // 550: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	262, // 551: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	261, // 552: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	267, // 553: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	269, // 554: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	264, // 555: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	285, // 556: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	271, // 557: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	273, // 558: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	275, // 559: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	277, // 560: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	279, // 561: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	281, // 562: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	283, // 563: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	245, // 564: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	247, // 565: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	132, // 566: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	250, // 567: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	256, // 568: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	258, // 569: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	243, // 570: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	241, // 571: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	237, // 572: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	233, // 573: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	235, // 574: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	338, // 575: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	329, // 576: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	332, // 577: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	334, // 578: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	336, // 579: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	338, // 580: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	327, // 581: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	332, // 582: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	445, // [445:583] is the sub-list for method output_type
-	307, // [307:445] is the sub-list for method input_type
-	307, // [307:307] is the sub-list for extension type_name
-	307, // [307:307] is the sub-list for extension extendee
-	0,   // [0:307] is the sub-list for field type_name
+	396, // 244: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
+	397, // 245: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	398, // 246: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	238, // 247: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	242, // 248: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	53,  // 249: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	400, // 250: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	242, // 251: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	52,  // 252: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	58,  // 253: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	248, // 254: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 255: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	58,  // 256: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	401, // 257: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	52,  // 258: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	132, // 259: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	402, // 260: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	403, // 261: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	404, // 262: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	407, // 263: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	408, // 264: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	409, // 265: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	410, // 266: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	265, // 267: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	52,  // 268: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	16,  // 269: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	411, // 270: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	56,  // 271: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	412, // 272: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	288, // 273: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	293, // 274: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	52,  // 275: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	293, // 276: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	288, // 277: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	413, // 278: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	414, // 279: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	312, // 280: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	223, // 281: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	415, // 282: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	416, // 283: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	312, // 284: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	417, // 285: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	60,  // 286: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	330, // 287: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	60,  // 288: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	60,  // 289: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	60,  // 290: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	60,  // 291: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	418, // 292: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	419, // 293: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	420, // 294: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
+	2,   // 295: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
+	360, // 296: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
+	363, // 297: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	56,  // 298: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	53,  // 299: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	46,  // 300: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	52,  // 301: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	399, // 302: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	405, // 303: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	406, // 304: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	265, // 305: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 306: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	52,  // 307: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	102, // 308: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	104, // 309: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	106, // 310: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	108, // 311: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
+	125, // 312: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	127, // 313: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	115, // 314: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	117, // 315: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	119, // 316: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	121, // 317: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	123, // 318: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	133, // 319: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	135, // 320: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	137, // 321: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	139, // 322: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	141, // 323: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	143, // 324: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	145, // 325: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	147, // 326: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	149, // 327: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	151, // 328: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	190, // 329: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	192, // 330: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	194, // 331: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	196, // 332: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	198, // 333: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	200, // 334: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	202, // 335: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	226, // 336: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	228, // 337: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	29,  // 338: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	31,  // 339: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	33,  // 340: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	35,  // 341: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	37,  // 342: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	39,  // 343: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	41,  // 344: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	205, // 345: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	162, // 346: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	164, // 347: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	166, // 348: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	131, // 349: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	129, // 350: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	63,  // 351: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	67,  // 352: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	341, // 353: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
+	178, // 354: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	180, // 355: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	182, // 356: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	186, // 357: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	7,   // 358: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	110, // 359: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
+	65,  // 360: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	184, // 361: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	286, // 362: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	74,  // 363: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	76,  // 364: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	78,  // 365: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	80,  // 366: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	82,  // 367: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	83,  // 368: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	85,  // 369: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	87,  // 370: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	93,  // 371: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	89,  // 372: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	95,  // 373: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	97,  // 374: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	100, // 375: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	173, // 376: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	176, // 377: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	168, // 378: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	170, // 379: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	188, // 380: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	207, // 381: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	211, // 382: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	214, // 383: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	221, // 384: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	217, // 385: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	219, // 386: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	230, // 387: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	152, // 388: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	154, // 389: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	156, // 390: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	3,   // 391: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
+	158, // 392: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	69,  // 393: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	289, // 394: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	291, // 395: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	294, // 396: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	296, // 397: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	298, // 398: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	299, // 399: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	301, // 400: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	303, // 401: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	305, // 402: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	307, // 403: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	309, // 404: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	310, // 405: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	251, // 406: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	253, // 407: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	313, // 408: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	315, // 409: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	317, // 410: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	319, // 411: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	321, // 412: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	323, // 413: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	259, // 414: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	260, // 415: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	266, // 416: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	268, // 417: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	263, // 418: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	284, // 419: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	270, // 420: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	272, // 421: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	274, // 422: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	276, // 423: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	278, // 424: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	280, // 425: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	282, // 426: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	244, // 427: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	246, // 428: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	131, // 429: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	249, // 430: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	255, // 431: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	257, // 432: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	239, // 433: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	240, // 434: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	236, // 435: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	232, // 436: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	234, // 437: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	337, // 438: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	328, // 439: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	331, // 440: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	333, // 441: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	335, // 442: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	337, // 443: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	326, // 444: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	325, // 445: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	103, // 446: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	105, // 447: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	107, // 448: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	109, // 449: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
+	126, // 450: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	128, // 451: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	116, // 452: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	118, // 453: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	120, // 454: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	122, // 455: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	124, // 456: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	134, // 457: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	136, // 458: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	138, // 459: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	140, // 460: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	142, // 461: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	144, // 462: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	146, // 463: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	148, // 464: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	150, // 465: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	161, // 466: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	191, // 467: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	193, // 468: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	195, // 469: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	197, // 470: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	199, // 471: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	201, // 472: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	203, // 473: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	227, // 474: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	229, // 475: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	30,  // 476: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	32,  // 477: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	34,  // 478: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	36,  // 479: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	38,  // 480: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	40,  // 481: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	42,  // 482: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	206, // 483: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	163, // 484: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	165, // 485: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	167, // 486: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	132, // 487: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	130, // 488: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	64,  // 489: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	68,  // 490: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	342, // 491: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
+	179, // 492: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	181, // 493: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	183, // 494: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	187, // 495: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	8,   // 496: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	111, // 497: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
+	66,  // 498: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	185, // 499: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	287, // 500: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	75,  // 501: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	77,  // 502: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	79,  // 503: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	81,  // 504: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	84,  // 505: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	84,  // 506: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	86,  // 507: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	88,  // 508: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	94,  // 509: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	90,  // 510: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	96,  // 511: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	98,  // 512: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	101, // 513: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	174, // 514: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	177, // 515: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	169, // 516: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	171, // 517: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	189, // 518: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	208, // 519: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	213, // 520: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	215, // 521: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	222, // 522: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	218, // 523: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	220, // 524: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	231, // 525: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	153, // 526: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	155, // 527: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	157, // 528: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	4,   // 529: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
+	159, // 530: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	70,  // 531: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	290, // 532: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	292, // 533: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	295, // 534: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	297, // 535: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	300, // 536: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	300, // 537: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	302, // 538: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	304, // 539: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	306, // 540: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	308, // 541: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	292, // 542: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	311, // 543: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	252, // 544: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	254, // 545: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	314, // 546: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	316, // 547: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	318, // 548: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	320, // 549: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	322, // 550: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	324, // 551: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	262, // 552: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	261, // 553: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	267, // 554: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	269, // 555: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	264, // 556: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	285, // 557: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	271, // 558: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	273, // 559: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	275, // 560: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	277, // 561: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	279, // 562: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	281, // 563: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	283, // 564: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	245, // 565: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	247, // 566: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	132, // 567: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	250, // 568: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	256, // 569: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	258, // 570: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	243, // 571: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	241, // 572: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	237, // 573: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	233, // 574: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	235, // 575: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	338, // 576: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	329, // 577: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	332, // 578: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	334, // 579: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	336, // 580: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	338, // 581: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	327, // 582: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	332, // 583: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	446, // [446:584] is the sub-list for method output_type
+	308, // [308:446] is the sub-list for method input_type
+	308, // [308:308] is the sub-list for extension type_name
+	308, // [308:308] is the sub-list for extension extendee
+	0,   // [0:308] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -111,7 +112,7 @@ func (s *Steps) waits(st *state.State, id, step string, index uint64) (out []str
 		case len(out) == maxWaits:
 			return out
 		case n.Status != spec.NodeReady:
-			out = append(out, fmt.Sprintf("node %s is down: start it, or remove it with 'shoal node rm %[1]s'", n.Name))
+			out = append(out, fmt.Sprintf("node %s is down: start it, or remove it with %s", n.Name, advice.RemoveDownNode.For(n.Name)))
 		case unable != "" && step == spec.EncryptAccept:
 			out = append(out, unable)
 		case p.applied < index:

@@ -68,6 +68,9 @@ func (s *Scope) CheckOnNode(request any) (err error) {
 	case *shoalv1.VolumeRemoveRequest:
 		return s.changeVolume(r.Name)
 	case *shoalv1.VolumeExportRequest: // it pauses the writers
+		if r.GetTempDir() != "" {
+			return access.Refusal("user %s may not choose a directory of the node: --temp-dir needs the role admin", s.user.Name)
+		}
 		return s.ownVolume(r.Name)
 	case *shoalv1.VolumeImportRequest:
 		return s.changeVolume(r.Name)

@@ -13,6 +13,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -152,8 +153,26 @@ func (s *Scope) Excess(before, after Usage) error {
 	if over == nil {
 		return nil
 	}
-	return access.Refusal("the stacks of user %s would exceed their quota (%s): ask for less, or an admin raises it with "+
-		"'shoal user update --quota KIND=AMOUNT %[1]s'", s.user.Name, strings.Join(over, "; "))
+	return access.Refusal("the stacks of user %s would exceed their quota (%s): ask for less, or an admin raises it with %s",
+		s.user.Name, strings.Join(over, "; "), advice.RaiseQuota.For(s.user.Name))
+}
+
+// ScaleWarnings warns a user who has scaled a service down, if the quota will refuse to scale it up again.
+func ScaleWarnings(u spec.User, v *spec.Service) (out []string) {
+	if v.Previous == nil || v.Spec.Replicas >= v.Previous.Replicas {
+		return nil
+	}
+	r := v.Spec.Task.Resources
+	for _, k := range []struct {
+		kind, flag string
+		limit      int64
+	}{{spec.QuotaCPUs, "--limit-cpu", r.NanoCPUs}, {spec.QuotaMemory, "--limit-memory", r.Memory}} {
+		if _, limited := u.Quota[k.kind]; limited && k.limit <= 0 {
+			out = append(out, fmt.Sprintf("user %s has a quota of %s, so service %s needs %s before it can be scaled up again",
+				u.Name, k.kind, v.Spec.Name, k.flag))
+		}
+	}
+	return out
 }
 
 // withinQuota refuses a request that takes the user's stacks above a quota. Check has put IDs into it.

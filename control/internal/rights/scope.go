@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -31,7 +32,11 @@ type Scope struct {
 // Of returns a user's scope. It is valid while the state doesn't change.
 func Of(st *state.State, u spec.User) *Scope {
 	s := &Scope{st: st, user: u, others: slices.DeleteFunc(st.Stacks(), u.Deploys), locks: map[string]bool{}}
-	for _, text := range u.Grants {
+	grants := u.Grants
+	if st.Level() < spec.LevelTeams { // the user gets these when the level rises
+		grants = slices.Concat(grants, st.Data().EarlierGrants(u))
+	}
+	for _, text := range grants {
 		if g, err := spec.ParseGrant(text); err == nil {
 			s.grants = append(s.grants, g)
 		}
@@ -48,8 +53,8 @@ func (s *Scope) needs(kind, value, what string, args ...any) error {
 	if s.granted(kind, value) {
 		return nil
 	}
-	return access.Refusal("user %s may not %s: an admin can allow it with 'shoal user update --grant-add %.150s %[1]s'",
-		s.user.Name, fmt.Sprintf(what, args...), spec.Grant{Kind: kind, Value: value}.String())
+	return access.Refusal("user %s may not %s: an admin can allow it with %s",
+		s.user.Name, fmt.Sprintf(what, args...), advice.AddGrant.For(spec.Grant{Kind: kind, Value: value}.String(), s.user.Name))
 }
 
 func (s *Scope) owns(labels map[string]string) bool { return s.user.Deploys(spec.StackOf(labels)) }

@@ -88,17 +88,17 @@ func (s *Scope) useVolume(source, service string, writes bool) error {
 	return nil
 }
 
-// ownVolume refuses a volume that isn't the user's, whatever the grants. It is for calls that remove, replace or
-// disturb a volume.
+// ownVolume refuses a volume that isn't the user's, without the grant to manage it. It is for calls that remove,
+// replace or disturb a volume.
 func (s *Scope) ownVolume(name string) error {
 	_, why := s.foreignVolume(name)
 	if why == "" && !s.user.Deploys(s.stackByName(name)) && slices.ContainsFunc(s.st.VolumeCopies(),
 		func(c state.VolumeCopy) bool { return c.Name == name && c.Stack == "" }) {
 		why = "which belongs to no stack"
 	}
-	if why != "" {
+	if why != "" && !s.granted(spec.GrantManageVolume, name) {
 		return access.Refusal("user %s may not do that with volume %s, %s: only its owner may, and a grant allows only "+
-			"mounting it", s.user.Name, name, why)
+			"mounting it, unless it is %s", s.user.Name, name, why, spec.GrantManageVolume)
 	}
 	return nil
 }

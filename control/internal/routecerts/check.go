@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalnet/shoal/control/internal/dnschallenge"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/certpem"
 	"github.com/shoalnet/shoal/internal/htpasswd"
 	"github.com/shoalnet/shoal/internal/routing"
@@ -115,7 +116,7 @@ func (k *Keeper) Renew(ctx context.Context, host string) error {
 		return refuse(connect.CodeNotFound, "it has no route with HTTPS: 'shoal route ls' lists all routes")
 	case h.Secret != "":
 		return refuse(connect.CodeFailedPrecondition,
-			"its certificate is your own: replace it with 'shoal secret update %s FILE'", h.Secret)
+			"its certificate is your own: replace it with %s", advice.ReplaceBlob.For(spec.KindSecret, h.Secret))
 	case unorderable(h, settings):
 		return refuse(connect.CodeFailedPrecondition, "%s", noWildcards)
 	case f != nil && f.Limited && time.Now().UnixMilli() < f.Retry:

@@ -3,11 +3,11 @@ package routecerts
 import (
 	"cmp"
 	"crypto/x509"
-	"fmt"
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/certpem"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -58,7 +58,7 @@ func (s situation) describe(now time.Time) *shoalv1.CertificateInfo {
 		s.describeOrder(info, now)
 		return info
 	}
-	replace := fmt.Sprintf("replace it with 'shoal secret update %s FILE'", s.host.Secret)
+	replace := "replace it with " + advice.ReplaceBlob.For(spec.KindSecret, s.host.Secret)
 	switch {
 	case err != nil || !certpem.Covers(leaf, s.host.Host): // after a rollback, for example
 		info.State, info.Message = spec.CertificateFailed, "the secret has no certificate for this host: "+replace

@@ -54,6 +54,14 @@ func TestQuotedOutput(t *testing.T) {
 	}
 }
 
+// A service's PATH is a variable of it, which viewers may not see.
+func TestPathOfEarlierNodeIsHidden(t *testing.T) {
+	const message = "start image web: nope is in no directory of PATH (/SECRET)"
+	if got := cause.Text(Public(cause.New(cause.NoImage, cause.Detail, message), message)); got == "" || strings.Contains(got, "SECRET") {
+		t.Errorf("viewers see %q", got)
+	}
+}
+
 func TestOtherTexts(t *testing.T) {
 	for i, c := range [][2]spec.Cause{
 		{Error("task a: port 80/tcp of node n is published by task b: choose another"), cause.AtPort(cause.PortPublished, 80, "tcp")},

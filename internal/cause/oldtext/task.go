@@ -55,6 +55,9 @@ func Public(known spec.Cause, message string) spec.Cause {
 	if known.Code == "" && (c.Code == cause.NoImage || c.Code == cause.OutOfMemory) {
 		c.Code = cause.Other
 	}
+	if c.Code == cause.NoImage && strings.Contains(message, " of PATH (") { // versions up to level 20 gave that code to a missing program
+		c.Code = cause.CantStart
+	}
 	return cause.Public(c)
 }
 

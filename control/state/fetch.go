@@ -1,0 +1,150 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// A replica that has to stop before its successor starts does so only when the successor's node has the image.
+
+// fetchRetry is the wait before a node tries to get an image again, in milliseconds.
+const fetchRetry = 10_000
+
+// imageFetch has a node get the image of a task that has no node yet.
+type imageFetch struct {
+	Task string `json:"task,omitempty" level:"22"` // ID
+	Node string `json:"node,omitempty" level:"22"` // ID
+	Done bool   `json:"done,omitempty" level:"22"`
+	// Failure is that of the last try. Failed is its time in Unix milliseconds, and 0 during a try.
+	Failure string `json:"failure,omitempty" level:"22"`
+	Failed  int64  `json:"failed,omitempty" level:"22"`
+}
+
+// ReportImage is a node's word that it has got the image of a pending task, or can't.
+type ReportImage struct {
+	Node    string `json:"node,omitempty" level:"22"` // ID
+	Task    string `json:"task,omitempty" level:"22"` // ID
+	Failure string `json:"failure,omitempty" level:"22"`
+	Now     int64  `json:"now,omitempty" level:"22"` // Unix milliseconds, the leader's clock
+}
+
+// fetches has the imageFetch of each task, by its ID.
+type fetches map[string]imageFetch
+
+func (fs fetches) begin(task, node string) {
+	fs[task] = imageFetch{Task: task, Node: node, Failure: fs[task].Failure}
+}
+
+// runs reports whether a node is to get a task's image now.
+func (fs fetches) runs(task, node string) bool {
+	f, ok := fs[task]
+	return ok && f.Node == node && !f.Done && f.Failed == 0
+}
+
+func (fs fetches) report(c *ReportImage) Result {
+	if !fs.runs(c.Task, c.Node) {
+		return Result{}
+	}
+	f := imageFetch{Task: c.Task, Node: c.Node, Done: c.Failure == ""}
+	if !f.Done {
+		f.Failure, f.Failed = strings.ToValidUTF8(c.Failure[:min(len(c.Failure), maxMessage)], ""), max(c.Now, 1)
+	}
+	fs[c.Task] = f
+	return Result{}
+}
+
+// pending reports whether a task waits for its image.
+func (fs fetches) pending(t *task) bool {
+	f, ok := fs[t.ID]
+	return ok && !f.Done
+}
+
+func (fs fetches) snapshot() []imageFetch {
+	return slices.SortedFunc(maps.Values(fs), func(a, b imageFetch) int { return cmp.Compare(a.Task, b.Task) })
+}
+
+func (fs fetches) restore(in []imageFetch, tasks map[string]*task) error {
+	for _, f := range in {
+		if tasks[f.Task] == nil {
+			return fmt.Errorf("a node gets the image of task %s, which does not exist", f.Task)
+		}
+		fs[f.Task] = f
+	}
+	return nil
+}
+
+// Fetch is an image that a node is to get for a task.
+type Fetch struct {
+	Task string // ID
+	spec.Container
+}
+
+// Fetches returns the images that a node is to get now, by the IDs of their tasks.
+func (q Data) Fetches(node string) (out []Fetch) {
+	for id := range q.p.s.fetches {
+		if q.p.s.fetches.runs(id, node) {
+			out = append(out, Fetch{id, q.p.s.tasks[id].Spec.Container})
+		}
+	}
+	slices.SortFunc(out, func(a, b Fetch) int { return cmp.Compare(a.Task, b.Task) })
+	return out
+}
+
+// lacksImage returns the node that would get a slot's next task, if it may lack the image. Otherwise it returns nil.
+func (p *planner) lacksImage(sv *servicePlan, sp *slotPlan) *node {
+	c := sv.v.Spec.Task.Container
+	if p.s.level < spec.LevelRules || c.Image == "" || !p.serves(sp.stale) || p.s.volumes.evicted(sp.stale) {
+		return nil
+	}
+	sv.without = sp.stale
+	i, _ := p.pickFor(sv, sp.slot)
+	if sv.without = nil; i < 0 || p.nodes[i].Level < spec.LevelRules {
+		return nil
+	}
+	has := func(t *task) bool { return t.Node == p.nodes[i].ID && running(t) && t.Spec.Image == c.Image }
+	if c.Pull != spec.PullAlways && slices.ContainsFunc(sv.v.tasks, has) {
+		return nil
+	}
+	return p.nodes[i]
+}
+
+// imageWait has a node get the image of a slot's pending task, and returns why the old task runs on. Its Code is empty
+// if that task may stop.
+func (p *planner) imageWait(sv *servicePlan, sp *slotPlan) spec.Cause {
+	t := sp.best
+	f, begun := p.s.fetches[t.ID]
+	target := p.lacksImage(sv, sp)
+	// A replica that has to leave its node does so also if its successor will fail.
+	if target == nil || f.Done || f.Failure != "" && !p.stays(sv, sp.stale) {
+		return spec.Cause{}
+	}
+	asked := p.s.nodes[f.Node]
+	again := !begun || !isReady(asked) || !asked.Containers
+	if f.Failed != 0 {
+		until, past := p.past(f.Failed, fetchRetry)
+		if again = again || past; !past {
+			p.again(until + 1)
+		}
+	}
+	if i, ok := p.idx[f.Node]; again && ok && f.Failure != "" { // another node may be able to get it
+		p.prepare(sv)
+		sv.fails[i] = max(sv.fails[i], failMost)
+		if target = p.lacksImage(sv, sp); target == nil {
+			return spec.Cause{}
+		}
+	}
+	if again {
+		asked = target
+		p.op(ScheduleOp{Kind: OpFetch, Task: t.ID, Version: t.Version, Node: asked.ID})
+	}
+	if f.Failure != "" {
+		return cause.New(cause.NoImage, cause.Detail, f.Failure)
+	}
+	return cause.Progressf("waits until %s has its image", asked.Name)
+}

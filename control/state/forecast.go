@@ -1,0 +1,72 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Forecast is how the replicas of a service were before a change. It tells the user what the change does while some
+// are down. The zero value has no warnings.
+type Forecast struct {
+	replicas int
+	members  bool
+	healthy  []int // slots
+	down     []outage
+	names    map[int]string // of the replicas that are down, by slot
+}
+
+// Forecast returns the Forecast of a service.
+func (q Data) Forecast(ref string) Forecast {
+	whole, err := q.p.s.service(ref)
+	if err != nil || whole.Spec.Job() || q.p.s.level < LevelData {
+		return Forecast{}
+	}
+	v := whole.oldVersion()
+	f := Forecast{replicas: v.Spec.Replicas, members: v.hasMembers(), names: map[int]string{}}
+	for _, o := range q.p.outages(v, nil) {
+		if o.slot != 0 {
+			f.down, f.names[o.slot] = append(f.down, o), q.p.replicaName(v, o.slot)
+		}
+	}
+	for _, t := range v.tasks {
+		if q.p.serves(t) {
+			f.healthy = append(f.healthy, t.Slot)
+		}
+	}
+	f.healthy = slices.Compact(f.healthy)
+	return f
+}
+
+// Warnings returns what the user should know of the change that has led to v.
+func (f Forecast) Warnings(v *spec.Service) (out []string) {
+	down := slices.DeleteFunc(slices.Clone(f.down), func(o outage) bool { return f.members && o.slot > v.Spec.Replicas })
+	if len(down) == 0 || len(f.healthy) == 0 {
+		return nil
+	}
+	stays, _ := slices.BinarySearch(f.healthy, v.Spec.Replicas+1)
+	if f.members && stays < len(f.healthy) && v.Spec.Replicas < f.replicas {
+		out = append(out, fmt.Sprintf("scaling down stops the healthy replica %s.%d, and keeps %s, which %s: "+
+			"that leaves %d of %d, which may be no quorum", v.Spec.Name, f.healthy[stays], f.names[down[0].slot], down[0].what,
+			stays, v.Spec.Replicas))
+	}
+	policy := v.Spec.UpdatePolicy()
+	if v.Update.Back() {
+		policy = v.Spec.RollbackPolicy()
+	}
+	policy = v.InForce(policy)
+	down = slices.DeleteFunc(down, func(o outage) bool { return !o.placeless })
+	if !v.Update.Active() || policy.Order != spec.StopFirst || policy.Parallelism == 0 || len(down) < policy.Parallelism {
+		return out
+	}
+	which := f.names[down[0].slot] + " " + down[0].what
+	switch {
+	case !v.HasEarlierRules() && (f.members || v.Spec.Replicas >= f.replicas):
+		out = append(out, fmt.Sprintf("%s, and the update replaces no other replica until that one runs: see 'shoal svc ps %s'",
+			which, v.Spec.Name))
+	case v.HasEarlierRules() && f.members:
+		out = append(out, which+", and the update stops other replicas all the same, which may cost their quorum")
+	}
+	return out
+}

@@ -1,0 +1,80 @@
+// Package earlier says what the services and users of earlier versions keep in an upgrade. The managers act on that, and
+// 'shoal upgrade check' tells it in advance.
+package earlier
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Risks returns what the rules from before feature level 14 risk for a service. writtenOn returns the name of the one
+// node on which a service writes to a volume, or "".
+func Risks(v *spec.Service, writtenOn func(volume string) string) (risks []string) {
+	var read, own []string
+	for _, u := range v.VolumeUses(1) {
+		switch node := writtenOn(u.Name); {
+		case !u.Writes && node != "" && !v.Spec.Global():
+			read = append(read, fmt.Sprintf("%s on %s", u.Name, node))
+		case u.Writes && (u.Own || v.Spec.Global()) && v.Spec.OnMissingVolume != spec.MissingVolumeEmpty && !v.Spec.Job():
+			own = append(own, u.Name)
+		}
+	}
+	if len(read) > 0 {
+		risks = append(risks, "replicas on other nodes don't see what is written to volume "+spec.Few(read))
+	}
+	policy := v.InForce(v.Spec.UpdatePolicy())
+	if policy.Order == spec.StopFirst && policy.Parallelism > 0 && !v.Spec.Job() &&
+		(v.Spec.Global() || v.Spec.Replicas > policy.Parallelism) {
+		risks = append(risks, "updates and drains stop replicas also while others are down")
+	}
+	if len(own) > 0 {
+		risks = append(risks, "a replica starts without its data if its node loses the files of volume "+spec.Few(own))
+	}
+	return risks
+}
+
+// Grants returns the grants that a user lacks for what versions before feature level 16 allowed: the subnets and ports
+// that the user's stacks have, and all commands for granted volumes.
+func Grants(u spec.User, pools []netip.Prefix, networks []spec.Network, services []spec.Service) (out []string) {
+	if u.Role != spec.RoleDeploy {
+		return nil
+	}
+	var has []spec.Grant
+	for _, text := range u.Grants {
+		if g, err := spec.ParseGrant(text); err == nil {
+			has = append(has, g)
+		}
+	}
+	add := func(kind, value string) {
+		g := spec.Grant{Kind: kind, Value: value}
+		if len(u.Grants)+len(out) < spec.MaxUserGrants && !slices.ContainsFunc(has, func(h spec.Grant) bool { return h.Covers(g) }) {
+			has, out = append(has, g), append(out, g.String())
+		}
+	}
+	for _, n := range networks {
+		for _, p := range n.Subnets {
+			pooled := slices.ContainsFunc(pools, func(f netip.Prefix) bool { return f.Contains(p.Addr()) && f.Bits() <= p.Bits() })
+			if u.Deploys(spec.StackOf(n.Labels)) && p.Addr().IsPrivate() && !pooled {
+				add(spec.GrantSubnet, p.String())
+			}
+		}
+	}
+	for _, v := range services {
+		for _, p := range v.Spec.Ports {
+			offset := int(p.Published) - spec.DefaultEncryptionPort
+			if u.Deploys(spec.StackOf(v.Spec.Labels)) && p.Protocol == spec.UDP && offset >= 0 && offset < spec.MaxEncryptionKeys {
+				add(spec.GrantPort, strconv.Itoa(int(p.Published)))
+			}
+		}
+	}
+	for _, g := range slices.Clone(has) {
+		if g.Kind == spec.GrantVolume {
+			add(spec.GrantManageVolume, g.Value)
+		}
+	}
+	return out
+}
