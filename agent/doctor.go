@@ -29,6 +29,7 @@ func (m *member) checks() []doctor.Check {
 	cfg := m.cfg
 	return []doctor.Check{
 		checks.Membership,
+		checks.Namesakes,
 		m.address.Check,
 		m.mesh.Check,
 		m.renewal.Check,

@@ -21,6 +21,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -207,7 +208,8 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 				managers = append([]string{remote}, managers...)
 			}
 			if rerr := m.unjoin(context.WithoutCancel(ctx), managers); rerr != nil {
-				err = fmt.Errorf("%w (and the managers still list this node: run 'shoal node rm --force %s' on one of them: %w)", err, m.self.Get().Name, rerr)
+				err = fmt.Errorf("%w (and the managers still list this node: run %s on one of them: %w)",
+					err, advice.RemoveLostNode.For(m.self.Get().Name), rerr)
 			}
 		}
 		if alone != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -87,14 +88,14 @@ func (c Cluster) refusal(src, dst string, port uint32, protocol string) (why, hi
 		return name
 	}
 	if s := from.svc; s != nil && (len(s.AllowTo) > 0 && !listed(s.AllowTo, to, net.Name, port, protocol) || len(s.AllowTo) == 0 && to.outside) {
-		hint = fmt.Sprintf("allow it with 'shoal svc update --allow-to-add %s %s'", rule(to), s.Name)
+		hint = "allow it with " + advice.AllowTo.For(rule(to), s.Name)
 		if len(s.AllowTo) == 0 {
 			return fmt.Sprintf("network %s has policy deny, and service %s has no --allow-to", net.Name, s.Name), hint
 		}
 		return fmt.Sprintf("service %s may connect only to %s (--allow-to)", s.Name, strings.Join(s.AllowTo, ", ")), hint
 	}
 	if s := to.svc; s != nil {
-		hint = fmt.Sprintf("allow it with 'shoal svc update --allow-from-add %s %s'", rule(from), s.Name)
+		hint = "allow it with " + advice.AllowFrom.For(rule(from), s.Name)
 		if len(s.AllowFrom) > 0 {
 			return fmt.Sprintf("service %s accepts connections only from %s (--allow-from)", s.Name, strings.Join(s.AllowFrom, ", ")), hint
 		}

@@ -18,6 +18,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/cause/oldtext"
@@ -520,11 +521,11 @@ func (c Cluster) apart(src, dst end, theirs []string) *because {
 	hint := "put both on one network"
 	if len(theirs) > 0 {
 		net := c.network(theirs[0]).Name
-		hint = fmt.Sprintf("connect the source with 'shoal net connect %s %s'", net, src.label)
+		hint = "connect the source with " + advice.ConnectTask.For(net, src.label)
 		if src.task.Service != "" {
 			for _, s := range c.Services {
 				if s.Id == src.task.Service {
-					hint = fmt.Sprintf("connect the source with 'shoal svc update --network-add %s %s'", net, s.Spec.Name)
+					hint = "connect the source with " + advice.ConnectService.For(net, s.Spec.Name)
 				}
 			}
 		}

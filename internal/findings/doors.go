@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -81,7 +82,7 @@ func (d Doors) ofService(s spec.Service) []Closed {
 			return []Closed{{
 				fmt.Sprintf("route %s answers 403 to all clients, because the rules of service %s allow no address",
 					r.Name(), s.Spec.Name),
-				fmt.Sprintf("allow them with 'shoal svc update --allow-from-add 0.0.0.0/0:%d %s'", r.Port, s.Spec.Name)}}
+				"allow them with " + advice.AllowFrom.For(fmt.Sprint("0.0.0.0/0:", r.Port), s.Spec.Name)}}
 		}
 		if host, target := o.AuthRoute(); host != "" && !routing.LeadsToReplicas(d.RoutesOf(host), target) {
 			return []Closed{{

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -28,7 +29,7 @@ func Misruled(service string, allowFrom []string, ports []spec.Port) *Finding {
 		}
 		return &Finding{Kind: Rule,
 			Message: fmt.Sprintf("the rule %s admits no client of port %d, because rules see its target port %d", a, p.Published, p.Target),
-			Hint:    fmt.Sprintf("run 'shoal svc update --allow-from-rm %s --allow-from-add %s %s'", a, right, service)}
+			Hint:    "run " + advice.CorrectRule.For(a, right, service)}
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -97,7 +98,7 @@ func Lost(needs []*shoalv1.ImageNeed, node *shoalv1.NodeInfo) (out []Warning) {
 const loadAgain = "load it again with 'shoal image load --all-nodes'"
 
 func copyHint(need *shoalv1.ImageNeed, from string) string {
-	return fmt.Sprintf("copy it to a node that stays: 'shoal image save --node %s %s | shoal image load --node NODE'", from, need.GetImage())
+	return "copy it to a node that stays: " + advice.CopyImage.For(from, need.GetImage())
 }
 
 func subject(same []*shoalv1.ImageNeed) string {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/prose"
@@ -103,7 +104,7 @@ func downProblems(nodes []*shoalv1.NodeInfo) []Problem {
 		}
 	}
 	hint := func(name string) string {
-		return "run 'systemctl start shoal' there; if it is lost, 'shoal node rm --force " + name + "'"
+		return "run 'systemctl start shoal' there; if it is lost, " + advice.RemoveLostNode.For(name)
 	}
 	if len(down) > maxDown {
 		return []Problem{{Level: LevelError, Title: fmt.Sprintf("%d nodes are down", len(down)), Text: spec.Few(names) + "." + quorum, Hint: hint("NODE"), Nodes: names, rank: rankDown}}
@@ -111,6 +112,9 @@ func downProblems(nodes []*shoalv1.NodeInfo) []Problem {
 	var out []Problem
 	for _, n := range down {
 		p := Problem{Level: LevelError, Title: "Node " + n.Name + " is down", Text: prose.Sentence(cmp.Or(n.Message, "it doesn't respond")), Hint: hint(n.Name), Nodes: []string{n.Name}, rank: rankDown}
+		if slices.ContainsFunc(nodes, func(o *shoalv1.NodeInfo) bool { return o != n && o.GetName() == n.GetName() }) {
+			p.Hint = "it has joined again: remove the earlier one with " + advice.RemoveNamesake.For(n.GetId()) // the name is the new one's
+		}
 		if n.Role == spec.RoleManager {
 			p.Title, p.Text = "Manager "+n.Name+" is down", p.Text+quorum
 		}

@@ -9,6 +9,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/prose"
@@ -90,7 +91,7 @@ func (d diagnosis) pausedUpdate() *Problem {
 	p := &Problem{Level: LevelError}
 	switch d.GetUpdateStatus().GetState() {
 	case spec.UpdatePaused:
-		p.Title, p.Hint = "The update of "+d.name+" failed", "go back with 'shoal svc rollback "+d.name+"'"
+		p.Title, p.Hint = "The update of "+d.name+" failed", "go back with "+advice.RollBack.For(d.name)
 	case spec.RollbackPaused:
 		p.Title, p.Hint = "The rollback of "+d.name+" failed", d.seeLogs()+", and correct it with 'shoal svc update'"
 	default:
@@ -155,13 +156,13 @@ func (d diagnosis) failing() *Problem {
 		p.Title += " fails its health check"
 	case t.GetSpec().GetContainer().GetImage() != "" && why == cause.NoImage:
 		p.Title += " can't get its image"
-		p.Hint = "check the registry, or set another image with 'shoal svc update --image IMAGE " + d.name + "'"
+		p.Hint = "check the registry, or set another image with " + advice.SetImage.For(d.name)
 	case inState(t, spec.TaskRejected) || why == cause.CantStart:
 		p.Title += " can't start"
 		p.Hint = "check its program and settings with 'shoal svc inspect --pretty " + d.name + "'"
 	case why == cause.OutOfMemory:
 		p.Title += " runs out of memory"
-		p.Hint = "give it more with 'shoal svc update --limit-memory SIZE " + d.name + "'"
+		p.Hint = "give it more with " + advice.RaiseMemory.For(d.name)
 	case job:
 		p.Title = "Job " + d.name + " failed"
 	case !crashed(t):
@@ -195,7 +196,7 @@ func (d diagnosis) notReady() *Problem {
 		case st.GetHealth() == spec.HealthUnhealthy:
 			what = "fails its health check"
 		case st.GetPaused():
-			what, hint = "has a paused replica", "replace it with 'shoal svc update --force "+d.name+"'"
+			what, hint = "has a paused replica", "replace it with "+advice.ReplaceReplicas.For(d.name)
 		case Deaf(t):
 			what = "has stopped listening"
 		case inState(t, spec.TaskRunning) || d.age(max(t.CreatedMs, t.NotBeforeMs)) < usualStart:

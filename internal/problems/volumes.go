@@ -37,6 +37,8 @@ func ReadVolumes(ctx context.Context, c *client.Client) (Volumes, error) {
 			p.Title = "Service " + w.Service + " reads another copy of its volume"
 		case spec.VolumeMajority:
 			p.Title = "One node has the majority of service " + w.Service
+		case spec.VolumeEarlierRules:
+			p.Title = "Service " + w.Service + " keeps the rules of an earlier version"
 		default:
 			p.Title = "Volume " + w.Volume + " needs attention"
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -433,7 +434,8 @@ func explainPull(image string, err error) error {
 	case says(err, noPlatform...):
 		return fmt.Errorf("image %s has no variant for this node's platform %s", image, Platform())
 	case refused(err):
-		return cause.Errorf(cause.NoImage, "image %s: registry %s refused it without a valid login: run 'shoal login %s' and give --with-registry-auth", image, host, host)
+		return cause.Errorf(cause.NoImage, "image %s: registry %s refused it without a valid login: run %s and give --with-registry-auth",
+			image, host, advice.LogIn.For(host))
 	case notThere(err):
 		return cause.Errorf(cause.NoImage, "image %s is not in registry %s: check its name and tag, or load it with 'shoal image load --all-nodes'", image, host)
 	case errors.Is(err, errStalled), errors.Is(err, errUnreached), errors.Is(err, context.DeadlineExceeded), says(err, "timeout awaiting response headers", "TLS handshake timeout", "i/o timeout"):
@@ -451,7 +453,8 @@ func explainPull(image string, err error) error {
 		if host == "docker.io" {
 			mirror = "a --registry-mirror"
 		}
-		return fmt.Errorf("image %s: registry %s refuses further requests%s, as there were too many (429): run 'shoal login %s' and give --with-registry-auth, or give the agents %s: %w", image, host, after, host, mirror, err)
+		return fmt.Errorf("image %s: registry %s refuses further requests%s, as there were too many (429): "+
+			"run %s and give --with-registry-auth, or give the agents %s: %w", image, host, after, advice.LogIn.For(host), mirror, err)
 	case says(err, wrongContent...):
 		return fmt.Errorf("image %s: the content from registry %s doesn't match the image's digest (damaged or tampered with): push it again: %w", image, host, err)
 	case says(err, damaged...):

@@ -62,6 +62,13 @@ func (s *Store) setGuards(next map[string]guard) error {
 	return nil
 }
 
+// saveGuards saves a list that couldn't be saved before. If that fails, too, the next Guard tries again and reports it.
+func (s *Store) saveGuards() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_ = s.setGuards(s.guards())
+}
+
 // changeGuard sets the Filled of a volume that is guarded. If the list can't be saved, the next Guard tries again and
 // reports that. s.mu is held.
 func (s *Store) changeGuard(name string, filled bool) {

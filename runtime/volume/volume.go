@@ -6,6 +6,7 @@ package volume
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -335,20 +336,18 @@ func (s *Store) discard(name string) (erase func() error, err error) {
 	if err := unmount(s.data(name)); err != nil {
 		return nil, fmt.Errorf("remove volume %s: %w", name, err)
 	}
-	// Out of sight at once: a crash half way leaves no volume with half its data.
-	gone, err := os.MkdirTemp(s.Dir, gonePrefix)
-	if err != nil {
+	// Out of sight at once: a crash half way leaves no volume with half its data. A new name needs no room on the disk.
+	gone := filepath.Join(s.Dir, gonePrefix+rand.Text())
+	if err := os.Rename(s.path(name), gone); err != nil {
 		return nil, fmt.Errorf("remove volume %s: %w", name, err)
 	}
-	if err := os.Rename(s.path(name), filepath.Join(gone, name)); err != nil {
-		return nil, fmt.Errorf("remove volume %s: %w", name, errors.Join(err, os.Remove(gone)))
-	}
 	s.tell("destroy", v)
-	_, unguarded := s.unguard(name)
+	_, _ = s.unguard(name) // on a full disk, the list is saved when the files are gone
 	return func() error {
-		if err := errors.Join(removeAll(gone), unguarded); err != nil {
+		if err := removeAll(gone); err != nil {
 			return fmt.Errorf("remove volume %s: %w", name, err)
 		}
+		s.saveGuards()
 		return nil
 	}, nil
 }
@@ -370,7 +369,7 @@ func (s *Store) Sweep() error {
 			continue
 		}
 		if strings.HasPrefix(e.Name(), newPrefix) || strings.HasPrefix(e.Name(), gonePrefix) {
-			errs = append(errs, removeAll(filepath.Join(s.Dir, e.Name())))
+			errs = append(errs, s.removeLeftover(e.Name()))
 		}
 	}
 	return errors.Join(append(errs, err)...)

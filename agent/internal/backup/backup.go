@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -42,6 +44,8 @@ type Export struct {
 	Store   *volume.Store
 	Volume  string
 	NoPause bool // read the files while their writers run
+	// TempDir is the directory for the copy; empty: that of the volumes.
+	TempDir string
 
 	// Tasks lists the node's tasks, and Freeze is runner.Tasks.Freeze. Both are nil on a node without tasks.
 	Tasks  func(context.Context) []Task
@@ -60,6 +64,9 @@ func (e *Export) Run(ctx context.Context, out io.Writer) error {
 	}
 	release = sync.OnceFunc(release)
 	defer release()
+	if err := e.checkTempDir(v); err != nil {
+		return fmt.Errorf("export volume %s: %w", v.Name, err)
+	}
 	uses := e.Store.Uses(v.Name)
 	if writers := e.writers(ctx, v); e.NoPause || !slices.ContainsFunc(writers, Task.active) {
 		err = e.direct(ctx, v, writers, uses, out)
@@ -72,9 +79,24 @@ func (e *Export) Run(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
+// checkTempDir returns an error unless the copy can be made in TempDir.
+func (e *Export) checkTempDir(v volume.Volume) error {
+	if e.TempDir == "" {
+		return nil
+	}
+	dir, err := filepath.EvalSymlinks(e.TempDir)
+	if info, failed := os.Stat(dir); err != nil || failed != nil || !info.IsDir() || !filepath.IsAbs(e.TempDir) {
+		return fmt.Errorf("--temp-dir %s: use the absolute path of a directory on the volume's node", e.TempDir)
+	}
+	if files, err := filepath.EvalSymlinks(v.Path); err == nil && strings.HasPrefix(dir+"/", files+"/") {
+		return fmt.Errorf("--temp-dir %s is in the volume itself: use a directory on another disk", e.TempDir)
+	}
+	return nil
+}
+
 // staged writes the archive from a copy. It calls release when it has that copy.
 func (e *Export) staged(ctx context.Context, v volume.Volume, release func(), out io.Writer) error {
-	dir, remove, err := e.Store.Scratch()
+	dir, remove, err := e.Store.ScratchIn(e.TempDir)
 	if err != nil {
 		return explained(err)
 	}

@@ -69,7 +69,7 @@ func (e *Export) unchanged(ctx context.Context, v volume.Volume, noRoom error, o
 		return err
 	}
 	if after != before || !bytes.Equal(first.Sum(nil), second.Sum(nil)) {
-		return fmt.Errorf("its files have changed during the export, and %w. Make room, stop its writers, or %s", noRoom, noPause)
+		return fmt.Errorf("its files have changed during the export, and %w. Make room, put the copy on another disk with --temp-dir, stop its writers, or %s", noRoom, noPause)
 	}
 	if err := e.Warn(fmt.Sprintf("%v, so an export of volume %s succeeds only if no file changes meanwhile", errNoRoom, v.Name)); err != nil {
 		return err

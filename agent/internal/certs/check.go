@@ -12,6 +12,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/certpem"
 	"github.com/shoalnet/shoal/internal/findings"
 	"github.com/shoalnet/shoal/spec"
@@ -93,7 +94,7 @@ func clusterFindings(routes []*shoalv1.RouteInfo) (problems []doctor.Finding, ho
 		hosts++
 		text, hint := client.CertificateProblem(host, c), "see 'shoal route inspect "+host+"'"
 		if c.Failures > 0 {
-			hint = "Shoal tries again by itself, or at once with 'shoal route renew " + host + "'"
+			hint = "Shoal tries again by itself, or at once with " + advice.RenewCertificate.For(host)
 		}
 		switch c.State {
 		case spec.CertificateFailed, spec.CertificateIncomplete, spec.CertificateExpired:

@@ -8,6 +8,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -34,7 +35,7 @@ func canaryFinding(s *shoalv1.Service, nodes []*shoalv1.NodeInfo) doctor.Finding
 	if f := client.WithoutWeights(s); f != nil {
 		return doctor.Warn(line+", but "+f.Node+" ignores the share", f.Message)
 	}
-	look := fmt.Sprintf("see 'shoal svc ps %s', or end it with 'shoal svc rollback %[1]s'", name)
+	look := fmt.Sprintf("see 'shoal svc ps %s', or end it with %s", name, advice.EndCanary.For(name))
 	switch {
 	case c.GetNew().GetFailures() > 0:
 		return doctor.Warn(fmt.Sprintf("%s; failed replicas: %d; the last: %s", line, c.New.Failures, c.Message), look)
@@ -42,7 +43,7 @@ func canaryFinding(s *shoalv1.Service, nodes []*shoalv1.NodeInfo) doctor.Finding
 		return doctor.Warn(line, look)
 	case c.AutoMs == 0 && time.Since(time.UnixMilli(c.StartedAtMs)) > forgottenCanary:
 		return doctor.Warn(line+", for more than a day",
-			fmt.Sprintf("decide with 'shoal svc promote %s' or 'shoal svc rollback %[1]s'", name))
+			"decide with "+advice.PromoteCanary.For(name)+" or "+advice.EndCanary.For(name))
 	}
 	return doctor.OK(line)
 }

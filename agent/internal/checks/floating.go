@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -45,7 +46,7 @@ func FloatingTraffic(_ context.Context, n *doctor.Node, r *doctor.Report) {
 func egressFault(v *spec.View, name string, network spec.Network) (why, hint string) {
 	address, _ := v.AddressNamed(name)
 	holder, ok := v.Peer(v.Holders[address.ID])
-	move := fmt.Sprintf("move the address with 'shoal address move %s NODE', or give it a constraint", name)
+	move := "move the address with " + advice.MoveAddress.For(name) + ", or give it a constraint"
 	switch {
 	case !ok || !holder.Routed():
 		return "no node holds the address " + name, "'shoal address inspect " + name + "' says why"

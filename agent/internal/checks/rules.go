@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -47,7 +48,7 @@ func policyFindings(o *doctor.Cluster) []doctor.Finding {
 					continue
 				}
 				out = append(out, doctor.Warn(fmt.Sprintf("service %s: the rule %s has no effect: no such service or network is on a network of the service", sp.GetName(), a),
-					fmt.Sprintf("create it, or remove the rule with 'shoal svc update --%s-rm %s %s'", list.flag, a, sp.GetName())))
+					"create it, or remove the rule with "+advice.RemoveRule.For(list.flag, a, sp.GetName())))
 			}
 		}
 	}

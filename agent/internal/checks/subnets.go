@@ -41,7 +41,7 @@ func subnetFindings(nets []spec.Network, routes []netip.Prefix, nodes []netip.Ad
 				continue
 			}
 			out = append(out, doctor.Warn(fmt.Sprintf("subnet %s of network %s overlaps this node's route to %s, so tasks on that network can't reach machines there, and published ports may fail", s, n.Name, routes[i]),
-				fmt.Sprintf("remove the route with 'ip route del %s', or create the network again with another --subnet", routes[i])))
+				"create the network again with another --subnet"))
 		}
 	}
 	slices.SortFunc(out, func(a, b doctor.Finding) int { return strings.Compare(a.Message, b.Message) })

@@ -34,3 +34,12 @@ func TestNodeAddrs(t *testing.T) {
 		}
 	}
 }
+
+// The route may be that of the machine's only link.
+func TestSubnetsKeepRoutes(t *testing.T) {
+	lan := []netip.Prefix{netip.MustParsePrefix("10.0.1.0/24")}
+	got := subnetFindings([]spec.Network{{Name: "app", Subnets: lan}}, lan, nil)
+	if len(got) != 1 || got[0].Hint != "create the network again with another --subnet" {
+		t.Errorf("got %+v", got)
+	}
+}

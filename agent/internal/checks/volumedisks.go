@@ -159,7 +159,7 @@ func (d *volumeDisk) findings() (out []doctor.Finding) {
 		which += " " + spec.Few(d.volumes)
 	}
 	which += " (" + d.dir + ")"
-	const remedy = "enlarge the disk, delete files, or move a volume with 'shoal volume move'"
+	const remedy = "enlarge the disk, stop the service that fills it and delete files, or move a volume with 'shoal volume move'"
 	if low(d.freeBytes, d.bytes, lowBytes) {
 		state := "nearly full"
 		if d.freeBytes < min(fullBytes, d.bytes/100) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/imagecheck"
 	"github.com/shoalnet/shoal/internal/imagename"
@@ -72,8 +73,8 @@ func (r *Remover) Prune(ctx context.Context, all bool, unused time.Duration, onl
 
 // Remove takes away a name of an image, or by its ID all names.
 //
-// An image that a service needs loses a tag, and stays without it. Its removal by ID or digest is refused, unless the
-// request has Force and not KeepNeeded.
+// An image that a service needs loses a tag, and stays without it. Its removal by ID or digest is refused, or with
+// UntagNeeded takes the tags that none needs, unless the request has Force and not KeepNeeded.
 func (r *Remover) Remove(ctx context.Context, req *shoalv1.ImageRemoveRequest) (out Removal, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -103,21 +104,19 @@ func (r *Remover) Remove(ctx context.Context, req *shoalv1.ImageRemoveRequest) (
 	refused := !force && (!byTag || !canKeep) || req.GetKeepNeeded() && !byTag
 	users := slices.Concat(ofImage, ofName)
 	switch {
+	case refused && req.GetUntagNeeded() && canKeep && len(image.InUse) == 0 && (unknown != nil || len(users) > 0):
+		return r.untag(ctx, tagger, names, needs, whyStays(users, unknown))
 	case refused && unknown != nil:
 		return out, unknown
 	case refused && len(users) > 0:
-		return out, cause.Errorf(cause.InUse, "image %s is needed by %s: to remove it anyway, run 'shoal image rm --force %s'",
-			ref, imagecheck.Users(users), shortID(image))
+		return out, cause.Errorf(cause.InUse, "image %s is needed by %s: to remove it anyway, run %s",
+			ref, imagecheck.Users(users), advice.DestroyImage.For(shortID(image)))
 	}
 	if canKeep && byTag && last && (unknown != nil || len(users) > 0) {
 		if err := tagger.TagImage(ctx, image.Ref, imagename.Nameless(image.Ref, image.Digest)); err != nil {
 			return out, err
 		}
-		why := "because no manager says whether a service needs it"
-		if unknown == nil {
-			why = "for " + imagecheck.Users(users)
-		}
-		out.Notes = append(out.Notes, fmt.Sprintf("image %s stays without a tag %s", shortID(image), why))
+		out.Notes = append(out.Notes, fmt.Sprintf("image %s stays without a tag %s", shortID(image), whyStays(users, unknown)))
 		out.Stays, users = true, ofName
 	}
 	if out.Gone, err = r.Store.RemoveImage(ctx, ref, force); err != nil {
@@ -126,6 +125,36 @@ func (r *Remover) Remove(ctx context.Context, req *shoalv1.ImageRemoveRequest) (
 	if len(users) > 0 {
 		out.Notes = append(out.Notes, fmt.Sprintf("image %s was needed by %s: new replicas start only if another node or a registry has it",
 			ref, imagecheck.Users(users)))
+	}
+	return out, nil
+}
+
+func whyStays(users []*shoalv1.ImageNeed, unknown error) string {
+	if unknown != nil {
+		return "because no manager says whether a service needs it"
+	}
+	return "for " + imagecheck.Users(users)
+}
+
+// untag keeps an image, and removes those of its tags that no service needs.
+func (r *Remover) untag(
+	ctx context.Context, tagger runtime.ImageTagger, names []runtime.Image, needs Needs, why string,
+) (Removal, error) {
+	out := Removal{Stays: true, Notes: []string{fmt.Sprintf("image %s stays %s", shortID(names[0]), why)}}
+	tags := slices.DeleteFunc(slices.Clone(names), func(i runtime.Image) bool {
+		users, known := needs[i.Ref]
+		return !imagename.IsTag(i.Ref) || !known || len(users) > 0
+	})
+	if len(tags) == len(names) {
+		if err := tagger.TagImage(ctx, tags[0].Ref, imagename.Nameless(tags[0].Ref, tags[0].Digest)); err != nil {
+			return Removal{}, err
+		}
+	}
+	for _, i := range tags {
+		gone, err := r.Store.RemoveImage(ctx, i.Ref, false)
+		if out.Gone = append(out.Gone, gone...); err != nil {
+			return out, err
+		}
 	}
 	return out, nil
 }

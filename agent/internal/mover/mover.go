@@ -1,5 +1,6 @@
 // Package mover is a node's part in keeping replicas with their volumes. It tells the managers which volumes the
-// node has, and copies a volume to or from another node when the managers move it.
+// node has, and copies a volume to or from another node when the managers move it. It also gets the image of a
+// replica whose predecessor has to stop first.
 //
 // The managers own the phases of a move. A Mover only does what the current phase asks of its node, and each such
 // step can be repeated. So the next agent goes on after a crash at any moment.
@@ -162,7 +163,7 @@ func (m *Mover) Run(ctx context.Context) {
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		m.mu.Lock()
-		changed, asked, busy := m.changed, m.asked, len(m.moves) > 0
+		changed, asked, busy := m.changed, m.asked, len(m.moves)+len(m.working) > 0
 		steps, result := m.steps()
 		m.mu.Unlock()
 		req := &shoalv1.SyncVolumesRequest{Node: m.cfg.Node, Index: index, Steps: steps}
@@ -270,6 +271,7 @@ func (m *Mover) steps() (steps []*shoalv1.SyncVolumesRequest_Step, result bool) 
 type part struct {
 	move    string // ID
 	removes bool
+	image   bool // it gets the image of a task, whose ID is in move
 }
 
 // follow starts and ends jobs as the moves need them, and clears what moves that have ended have left.
@@ -277,10 +279,13 @@ func (m *Mover) follow(ctx context.Context, resp *shoalv1.SyncVolumesResponse, m
 	want, staged := map[part]*shoalv1.VolumeMove{}, []string(nil)
 	for _, v := range resp.Moves {
 		if v.Leftover == m.cfg.Node {
-			want[part{v.Id, true}] = v
+			want[part{move: v.Id, removes: true}] = v
 		} else if v.To == m.cfg.Node && v.Phase != spec.MoveStarting {
-			want[part{v.Id, false}], staged = v, append(staged, v.Id)
+			want[part{move: v.Id}], staged = v, append(staged, v.Id)
 		}
+	}
+	for _, i := range resp.GetFetches() {
+		want[part{move: i.GetMove(), image: true}] = &shoalv1.VolumeMove{Id: i.GetMove()}
 	}
 	m.unmark(marked)
 	for p, j := range m.working { // only this goroutine changes the map
@@ -303,9 +308,12 @@ func (m *Mover) follow(ctx context.Context, resp *shoalv1.SyncVolumesResponse, m
 		m.mu.Unlock()
 		m.jobs.Go(func() {
 			defer close(j.done)
-			if p.removes {
+			switch {
+			case p.image:
+				m.getImage(ctx, j, p.move, resp.GetFetches())
+			case p.removes:
 				m.removeLeftover(ctx, j, v)
-			} else {
+			default:
 				m.fetch(ctx, j, v, resp.Images)
 			}
 		})

@@ -146,9 +146,8 @@ func (a *Server) VolumeRemove(ctx context.Context, req *connect.Request[shoalv1.
 	if err != nil {
 		return nil, err
 	}
-	users := func(ctx context.Context) ([]string, error) { return a.VolumeUsers(ctx, req.Msg.Name, false) }
 	defer a.cfg.Mover.Tell(ctx)
-	err = s.RemoveUnused(ctx, req.Msg.Name, users)
+	err = s.RemoveUnused(ctx, req.Msg.GetName(), a.volumeBlockers(req.Msg.GetName(), false))
 	if errors.Is(err, volume.ErrNotFound) { // the user gives up a volume that is lost
 		if was, failed := s.Unguard(req.Msg.GetName()); was {
 			err = failed
@@ -167,7 +166,7 @@ func (a *Server) VolumeExport(ctx context.Context, req *connect.Request[shoalv1.
 		return err
 	}
 	export := backup.Export{
-		Store: s, Volume: req.Msg.GetName(), NoPause: req.Msg.GetNoPause(),
+		Store: s, Volume: req.Msg.GetName(), NoPause: req.Msg.GetNoPause(), TempDir: req.Msg.GetTempDir(),
 		Note: func(text string) error { return stream.Send(&shoalv1.VolumeExportResponse{Note: text}) },
 		Warn: func(text string) error { return stream.Send(&shoalv1.VolumeExportResponse{Warning: text}) },
 		Log:  a.cfg.Log,
@@ -178,7 +177,7 @@ func (a *Server) VolumeExport(ctx context.Context, req *connect.Request[shoalv1.
 		}
 		export.Tasks, export.Freeze = a.backupTasks, a.cfg.Tasks.Freeze
 	}
-	if err := stream.Send(&shoalv1.VolumeExportResponse{CanPause: true}); err != nil {
+	if err := stream.Send(&shoalv1.VolumeExportResponse{CanPause: true, HasTempDir: true}); err != nil {
 		return err
 	}
 	defer a.idleVolume(ctx, s, export.Volume)
@@ -226,10 +225,9 @@ func (a *Server) VolumeImport(ctx context.Context, stream *connect.ClientStream[
 		}
 		return nil, io.EOF
 	}}
-	running := func(ctx context.Context) ([]string, error) { return a.VolumeUsers(ctx, name, true) }
 	defer a.cfg.Mover.Tell(ctx)
 	defer a.idleVolume(ctx, s, name)
-	if err := s.Replace(ctx, name, in, running); err != nil {
+	if err := s.Replace(ctx, name, in, a.volumeBlockers(name, true)); err != nil {
 		return nil, imageError(prose.Sendable(fmt.Errorf("import volume %s: %w", name, err)))
 	}
 	a.cfg.Mover.Imported(name)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/api"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -53,8 +54,8 @@ func (a Advice) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 				r.Add("writers", doctor.Warn(
 					fmt.Sprintf("service %s writes to %s (%s): if its node is cut off, the replica runs on "+
 						"beside its replacement, and both write to these files", s.Name, m.Source, kind),
-					fmt.Sprintf("run 'shoal svc update --single-writer %s', or set deploy.x-shoal.single-writer in its "+
-						"stack file; the replica then stops while its node can't reach the managers", s.Name)))
+					fmt.Sprintf("run %s, or set deploy.x-shoal.single-writer in its "+
+						"stack file; the replica then stops while its node can't reach the managers", advice.SingleWriter.For(s.Name))))
 				break
 			}
 		}
