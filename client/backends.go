@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -99,8 +100,8 @@ func (t *Tracker) lookAtBackends(s *shoalv1.Service, tasks []*shoalv1.Task) (Con
 	} else if t.over.IsZero() {
 		t.over = time.Now()
 	} else if time.Since(t.over) > backendPatience {
-		return now, fmt.Errorf("service %s exists, but none of its backends is up: %s: start the servers, or replace them with "+
-			"'shoal svc update --backend-rm OLD --backend-add NEW %s'", name, now.Reason, name)
+		return now, fmt.Errorf("service %s exists, but none of its backends is up: %s: start the servers, or replace them with %s",
+			name, now.Reason, advice.ReplaceBackend.For(name))
 	}
 	leaving := leavingBackends(s)
 	if leaving > 0 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/spec"
@@ -116,7 +117,7 @@ func (a *awaitedCanary) look(s *shoalv1.Service, tasks []*shoalv1.Task) (now Con
 	}
 	if err := a.stuck(s, tasks); err != nil {
 		return now, false, fmt.Errorf("the canary of service %s doesn't get its share: %w: "+
-			"see 'shoal svc ps %[1]s', and correct it with --canary, or end it with 'shoal svc rollback %[1]s'", name, err)
+			"see 'shoal svc ps %[1]s', and correct it with --canary, or end it with %[3]s", name, err, advice.EndCanary.For(name))
 	}
 	now.Busy = slices.ContainsFunc(tasks, func(t *shoalv1.Task) bool {
 		return t.GetStatus().GetState() == spec.TaskPreparing.String()

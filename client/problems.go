@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/findings"
@@ -22,7 +23,7 @@ type ServiceProblem struct {
 }
 
 // ServiceProblems returns the services that have fewer running replicas than they should, if a
-// task says why, sorted by name. tasks are those of all services, with the ones that have ended.
+// task says why, and the jobs that find no node, sorted by name. tasks are those of all services, with the ones that have ended.
 func ServiceProblems(services []*shoalv1.Service, tasks []*shoalv1.Task) []ServiceProblem {
 	of := map[string][]*shoalv1.Task{}
 	for _, t := range tasks {
@@ -32,10 +33,10 @@ func ServiceProblems(services []*shoalv1.Service, tasks []*shoalv1.Task) []Servi
 	}
 	var out []ServiceProblem
 	for _, s := range services {
-		if !Short(s) {
+		if !Short(s) && s.GetCompleted() >= s.GetToComplete() {
 			continue
 		}
-		if t := stuck(of[s.Id]); t != nil {
+		if t := stuck(of[s.Id]); t != nil && (Short(s) || isUnplaced(t)) {
 			p := ServiceProblem{s, t, oneLine(Reason(t)), serviceHint(s.GetSpec().GetName(), t)}
 			if why, choices, ok := Unplaced(t); ok {
 				p.Reason, p.Hint = why, choices
@@ -59,6 +60,11 @@ func Unplaced(t *shoalv1.Task) (why, choices string, ok bool) {
 		return oneLine(cause.Headline(c)), oneLine(c.Arg(cause.Choices)), true
 	}
 	return oneLine(t.GetStatus().GetMessage()), "", false
+}
+
+func isUnplaced(t *shoalv1.Task) bool {
+	_, _, unplaced := Unplaced(t)
+	return unplaced
 }
 
 // lostWith returns the name of the node that went down with a task; "" for other tasks.
@@ -130,16 +136,19 @@ func stuck(tasks []*shoalv1.Task) *shoalv1.Task {
 
 // serviceHint returns what to do about a replica that is missing because of t.
 func serviceHint(service string, t *shoalv1.Task) string {
+	imageHint := "check the image with 'shoal image pull', or set another with " + advice.SetImage.For(service)
 	switch {
 	case t.GetSpec().GetOwner() != nil:
 		return fmt.Sprintf("check container %s with the program that runs it; 'shoal svc ps %s' shows its node", t.Name, service)
 	case lostWith(t) != "":
-		return fmt.Sprintf("start %s if it is still down, or replace the replica with 'shoal svc update --force %s'", lostWith(t), service)
+		return fmt.Sprintf("start %s if it is still down, or replace the replica with %s", lostWith(t), advice.ReplaceReplicas.For(service))
+	case causeof.Task(t).Code == cause.NoImage:
+		return imageHint
 	case t.NotBeforeMs > t.GetStatus().GetAtMs(): // it failed, and is restarted after a pause
 	case t.GetStatus().GetState() == spec.TaskPending.String():
 		return fmt.Sprintf("add a node that fits, or change the service with 'shoal svc update'; 'shoal svc ps %s' has the details", service)
 	case t.GetSpec().GetContainer().GetImage() != "" && t.GetStatus().GetExitCode() == 0:
-		return fmt.Sprintf("check the image with 'shoal image pull', or set another with 'shoal svc update --image IMAGE %s'", service)
+		return imageHint
 	}
 	return fmt.Sprintf("see the program's output with 'shoal svc logs %s'", service)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -134,6 +135,6 @@ func holdBack(s *swarm.ServiceSpec, tasks []swarm.Task, warn func(string, ...any
 		warn("it has completed on the swarm, so it is not imported: create it to run it again")
 		return false
 	}
-	warn("it has completed on the swarm, so it gets 0 replicas: 'shoal svc scale %s=1' runs it again", s.Name)
+	warn("it has completed on the swarm, so it gets 0 replicas: %s runs it again", advice.RunJobAgain.For(s.Name))
 	return true
 }

@@ -13,6 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -47,6 +48,9 @@ func (p *Plan) check(ctx context.Context, now cluster) error {
 			if ch.Kind == "service" {
 				v.updated = false
 			}
+		case ch.Kind == "network" && connect.CodeOf(err) == connect.CodePermissionDenied && p.abandoned(now) != "":
+			errs = append(errs, fmt.Errorf("%w; network %s counts for a quota until it is removed: to replace it, run %s, and deploy again",
+				err, p.abandoned(now), advice.RemoveStack.For(p.objects.Stack)))
 		case ch.Kind == "service" && v != nil && v.file != nil:
 			errs = append(errs, v.file.located(err))
 		case !slices.ContainsFunc(errs, func(said error) bool { return said.Error() == err.Error() }):
@@ -54,6 +58,17 @@ func (p *Plan) check(ctx context.Context, now cluster) error {
 		}
 	}
 	return joined(errs...)
+}
+
+// abandoned returns the name of a network of the stack that the files no longer have, or "".
+func (p *Plan) abandoned(now cluster) string {
+	wanted, _ := p.byObject()
+	for _, name := range slices.Sorted(maps.Keys(now.networks)) {
+		if _, ok := wanted[name]; !ok && now.networks[name].GetLabels()[LabelStack] == p.objects.Stack {
+			return name
+		}
+	}
+	return ""
 }
 
 // try returns the changes that the managers would refuse, and sets ReplacesTasks.

@@ -31,6 +31,8 @@ type Options struct {
 	Env   map[string]string // variables of the user, which go before those of .env
 	// Raw leaves variables as they are written. The file can then be shown, and not deployed.
 	Raw bool
+	// Lenient leaves keys and labels that are meant for Shoal and have no effect to [File.Mistakes].
+	Lenient bool
 }
 
 // A Note says that keys of a file have no effect.
@@ -41,6 +43,7 @@ type File struct {
 	Project  *types.Project
 	Notes    []Note   // keys without effect
 	Warnings []string // what else a user should know
+	Mistakes error    // what Load would have returned without [Options.Lenient]
 
 	model     map[string]any // before it was bound to types
 	sources   reader.Sources
@@ -72,7 +75,7 @@ func Load(ctx context.Context, o Options) (*File, error) {
 
 func load(ctx context.Context, o Options) (*File, error) {
 	keys := reader.Keys{Ignored: ignored, IgnoredBelow: ignoredBelow, Refused: refused}
-	s, err := reader.Read(ctx, reader.Options(o), keys)
+	s, err := reader.Read(ctx, reader.Options{Files: o.Files, Stdin: o.Stdin, Env: o.Env, Raw: o.Raw}, keys)
 	if err != nil {
 		return nil, err
 	}
@@ -80,8 +83,8 @@ func load(ctx context.Context, o Options) (*File, error) {
 	if o.Raw {
 		return f, nil
 	}
-	if err := errors.Join(f.checkOwnKeys(), f.checkOwnLabels()); err != nil {
-		return nil, err
+	if f.Mistakes = errors.Join(f.checkOwnKeys(), f.checkOwnLabels()); f.Mistakes != nil && !o.Lenient {
+		return nil, f.Mistakes
 	}
 	if err := f.checkExtras(s.Docker); err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -22,7 +23,7 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 	want, wrong := p.networkRequest(n)
 	switch {
 	case wrong != nil && p.settings.Import:
-		return ch, fmt.Errorf("%w: create the network with 'shoal net create %s', and import again", wrong, n.Name)
+		return ch, fmt.Errorf("%w: create the network with %s, and import again", wrong, advice.CreateNetwork.For(n.Name))
 	case wrong != nil:
 		return ch, fmt.Errorf("network %s: %w", n.Name, wrong)
 	case err != nil:
@@ -58,7 +59,7 @@ func (p *Plan) keepNetwork(n networkRequest, is *shoalv1.Network, want *shoalv1.
 	at, merged := p.networkPlace(n.Name)
 	differences, harmless := networkDifferences(is, want), labelDifferences(is.Labels, want.Labels)
 	if dual := len(is.Subnets) > 1 && slices.ContainsFunc(is.Subnets, isIPv6); dual && !want.Ipv6 && len(want.Subnets) == 0 {
-		if n.EnableIPv6 != nil {
+		if n.EnableIPv6 != nil && !p.earlier {
 			differences = append(differences, "enable_ipv6: true -> false")
 		} else {
 			harmless = append(harmless, "enable_ipv6: true -> -")
@@ -81,7 +82,7 @@ func (p *Plan) keepNetwork(n networkRequest, is *shoalv1.Network, want *shoalv1.
 	}
 	return fmt.Errorf("%[4]snetwork %[1]s differs from the file (%[2]s), and a network can't be changed: %[5]s; or give the new "+
 		"one another name with 'name:', such as %[1]s_2, and the services move to it; or remove the stack with "+
-		"'shoal stack rm %[3]s', and deploy again", n.Name, strings.Join(differences, "; "), p.objects.Stack, at, keep)
+		"%[3]s, and deploy again", n.Name, strings.Join(differences, "; "), advice.RemoveStack.For(p.objects.Stack), at, keep)
 }
 
 // networkPlace returns "FILE:LINE: " of a network's definition, or "". merged is set if several files define it.

@@ -15,6 +15,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/certpem"
 	"github.com/shoalnet/shoal/internal/imagecheck"
 	"github.com/shoalnet/shoal/spec"
@@ -79,6 +80,8 @@ type Plan struct {
 	order    []*servicePlan           // dependencies first
 	pruned   map[string]*shoalv1.Service
 	first    []string // pruned services that are removed before anything is created
+
+	earlier bool // see ofEarlierVersion
 }
 
 // object identifies the object of a Change.
@@ -185,12 +188,15 @@ func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings, unch
 	if err != nil {
 		return nil, err
 	}
+	for _, v := range now.services {
+		p.earlier = p.earlier || ofEarlierVersion(v, o.Stack, p.level)
+	}
 	if err := p.checkMeaning(ctx, now); err != nil {
 		return p, err
 	}
 	var errs []error
 	if o.file != nil {
-		errs = append(errs, o.file.externalPolicies(o.Stack, now))
+		errs = append(errs, p.tolerated(o.file.externalPolicies(o.Stack, now)))
 	}
 	add := func(ch Change, err error) {
 		switch {
@@ -409,7 +415,7 @@ func (p *Plan) blob(ctx context.Context, b Blob, now cluster) (Change, error) {
 	switch {
 	case len(ch.Fields) == 0:
 	case p.settings.Import:
-		return ch, fmt.Errorf("it has other data here: to replace them, use 'shoal %s update %s FILE'", b.Kind, b.Name)
+		return ch, fmt.Errorf("it has other data here: to replace them, use %s", advice.ReplaceBlob.For(b.Kind, b.Name))
 	case p.level < client.VersionsLevel:
 		return ch, fmt.Errorf("%[1]s %[2]s has other data in the cluster, and a new version needs all managers at feature "+
 			"level %[3]d: upgrade them, or give the new %[1]s another name with 'name:', such as %[2]s_2", b.Kind, b.Name, client.VersionsLevel)
@@ -554,7 +560,8 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 		posted.TaskTemplate.ForceUpdate = was.ForceUpdate
 		out, more, err = docker.UpdateServiceSpec(was, posted)
 		if err == nil && cmp.Or(out.Mode, spec.ModeReplicated) != cmp.Or(was.Mode, spec.ModeReplicated) {
-			err = fmt.Errorf("its mode is %s, and can't become %s: remove it with 'shoal svc rm %s', and deploy again", cmp.Or(was.Mode, spec.ModeReplicated), cmp.Or(out.Mode, spec.ModeReplicated), v.Spec.Name)
+			err = fmt.Errorf("its mode is %s, and can't become %s: remove it with %s, and deploy again",
+				cmp.Or(was.Mode, spec.ModeReplicated), cmp.Or(out.Mode, spec.ModeReplicated), advice.RemoveService.For(v.Spec.Name))
 		}
 	}
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -88,7 +89,11 @@ func (p *Plan) checkVolumes(ctx context.Context, now cluster) error {
 				c = &volumeCheck{Plan: p, copies: listed.Copies, lists: map[string][]*shoalv1.Volume{},
 					nodes: byName(slices.Collect(maps.Values(now.nodes)), (*shoalv1.NodeInfo).GetId)}
 			}
-			errs = append(errs, c.check(ctx, v, m, old, changed))
+			err := c.check(ctx, v, m, old, changed)
+			if len(m.DriverOpts) == 0 || spec.VolumePlugin(m.Driver) != "" { // else the replicas of any version fail
+				err = p.tolerated(err)
+			}
+			errs = append(errs, err)
 		}
 	}
 	return joined(errs...)
@@ -142,7 +147,7 @@ func (c *volumeCheck) check(ctx context.Context, v *servicePlan, m, old spec.Mou
 			}
 			if d := driverDifference(is.Driver, options, m, changed); d != "" {
 				others, difference = append(others, c.nodes[id].GetName()), cmp.Or(difference, d)
-				first = cmp.Or(first, "shoal volume rm --node "+c.nodes[id].GetName()+" "+is.Name)
+				first = cmp.Or(first, advice.RemoveForOptions.For(c.nodes[id].GetName(), is.Name))
 			}
 		}
 	}
@@ -151,7 +156,7 @@ func (c *volumeCheck) check(ctx context.Context, v *servicePlan, m, old spec.Mou
 	}
 	return fmt.Errorf("%s: service %s: volume %s exists on %s with %s, and a volume can't be changed: change the file back, "+
 		"or give the new volume another name with 'name:'; or remove the services that use it, then the volume and its "+
-		"data with '%s', and deploy again", c.volumePlace(v, m), v.name, m.Source, spec.Few(slices.Compact(others)), difference, first)
+		"data with %s, and deploy again", c.volumePlace(v, m), v.name, m.Source, spec.Few(slices.Compact(others)), difference, first)
 }
 
 // optionsUnknown reports whether a volume may have options that its node doesn't list. Only admins see options, and

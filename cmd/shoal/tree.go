@@ -24,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/stackcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/taskcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/uicmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/upgradecmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/usercmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/volumecmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/watchcmd"
@@ -55,7 +56,7 @@ IPs and built-in DNS. Its commands follow Docker Swarm.`,
 	root.SetFlagErrorFunc(cli.FlagError)
 	net := networkcmd.New(c)
 	addNodeCommands(c, root, net)
-	root.AddCommand(snapshotcmd.New(c), forwardcmd.New(c))
+	root.AddCommand(snapshotcmd.New(c), forwardcmd.New(c), upgradecmd.New(c))
 	root.AddCommand(net, nodecmd.New(c), servicecmd.New(c), volumecmd.New(c))
 	root.AddCommand(addresscmd.New(c), routecmd.New(c))
 	root.AddCommand(inspectcmd.New(c), logscmd.New(c), uicmd.New(c), mancmd.New(c))

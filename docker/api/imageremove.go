@@ -27,7 +27,7 @@ func (s *Server) imageRemove(w http.ResponseWriter, r *http.Request) error {
 		return status(http.StatusConflict, "conflict: unable to delete %s (must be forced) - image is referenced in "+
 			"multiple repositories", ref)
 	}
-	out, err := s.removeImage(r.Context(), i, ref, force)
+	out, err := s.removeImage(r.Context(), i, &shoalv1.ImageRemoveRequest{Image: ref, Force: force, UntagNeeded: true})
 	if err != nil {
 		return err
 	}
@@ -35,13 +35,14 @@ func (s *Server) imageRemove(w http.ResponseWriter, r *http.Request) error {
 }
 
 // removeImage removes one name of an image, or all of them by its ID.
-func (s *Server) removeImage(ctx context.Context, i *nodeImage, ref string, force bool) ([]image.DeleteResponse, error) {
-	resp, err := s.c.Node.ImageRemove(ctx, connect.NewRequest(&shoalv1.ImageRemoveRequest{Image: ref, Force: force, KeepNeeded: true}))
+func (s *Server) removeImage(ctx context.Context, i *nodeImage, req *shoalv1.ImageRemoveRequest) ([]image.DeleteResponse, error) {
+	req.KeepNeeded = true
+	resp, err := s.c.Node.ImageRemove(ctx, connect.NewRequest(req))
 	if err != nil {
 		if causeof.Error(err).Code == cause.InUse {
 			return nil, status(http.StatusConflict, "conflict: %s", message(err))
 		}
-		return nil, absent(err, "No such image: %s", ref)
+		return nil, absent(err, "No such image: %s", req.GetImage())
 	}
 	out := []image.DeleteResponse{}
 	for _, name := range resp.Msg.GetRemoved() {
@@ -72,7 +73,7 @@ func (s *Server) imagePrune(w http.ResponseWriter, r *http.Request) error {
 			!wanted(i.first.GetLabels(), i.created()) {
 			continue
 		}
-		gone, err := s.removeImage(r.Context(), i, i.id, false)
+		gone, err := s.removeImage(r.Context(), i, &shoalv1.ImageRemoveRequest{Image: i.id})
 		if isStatus(err, http.StatusNotFound) || isStatus(err, http.StatusConflict) { // since it was listed
 			continue
 		} else if err != nil {

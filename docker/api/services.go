@@ -222,10 +222,11 @@ func (s *Server) serviceUpdate(w http.ResponseWriter, r *http.Request) error {
 	default:
 		return status(http.StatusBadRequest, "unrecognized rollback option %s", back)
 	}
-	if _, err := s.c.UpdateService(ctx, req); err != nil {
+	updated, err := s.c.UpdateService(ctx, req)
+	if err != nil {
 		return err
 	}
-	return ok(w, swarm.ServiceUpdateResponse{Warnings: warnings})
+	return ok(w, swarm.ServiceUpdateResponse{Warnings: append(warnings, updated.GetWarnings()...)})
 }
 
 // changed is the spec that a service is to have after what a client posted.

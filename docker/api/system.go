@@ -19,6 +19,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/machine"
 	"github.com/shoalnet/shoal/internal/registryauth"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -93,7 +94,7 @@ func (s *Server) ownCluster(ctx context.Context) (*shoalv1.InfoResponse, error) 
 		case state == swarm.LocalNodeStateActive && !isManager(m):
 			err = status(http.StatusServiceUnavailable, "This node is not a swarm manager. A manager creates Shoal's "+
 				"containers and networks, also those of 'docker run': run this command on a manager node, or "+
-				"'shoal run --node %s' there for a container on this node.", m.GetNode().GetName())
+				"%s there for a container on this node.", advice.RunOnNode.For(m.GetNode().GetName()))
 		case state == swarm.LocalNodeStateLocked || time.Now().After(end):
 			err = s.needManager(ctx)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -103,7 +104,7 @@ move together. The command returns when a node holds it.`,
 			}
 			if _, err := c.API().AwaitAddress(cmd.Context(), made.GetId(), ""); err != nil {
 				return cli.Pending("%s\nThe address was created, and a node takes it as soon as one can. "+
-					"'shoal address rm %s' removes it", client.Message(err), made.GetName())
+					"%s removes it", client.Message(err), advice.RemoveAddress.For(made.GetName()))
 			}
 			return nil
 		},

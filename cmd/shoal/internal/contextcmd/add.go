@@ -15,6 +15,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/textfile"
 	"github.com/shoalnet/shoal/peer"
 )
@@ -38,8 +39,8 @@ there. The first context becomes the current one, unless this machine has an age
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			saved := &contexts.Context{Name: args[0]}
 			if _, err := contexts.Load(saved.Name); err == nil {
-				return fmt.Errorf("context %s exists already: remove it with 'shoal context rm %[1]s', or choose another "+
-					"name", saved.Name)
+				return fmt.Errorf("context %s exists already: remove it with %s, or choose another "+
+					"name", saved.Name, advice.RemoveContext.For(saved.Name))
 			} else if !errors.Is(err, os.ErrNotExist) {
 				return err
 			}
@@ -138,7 +139,7 @@ func addSSH(ctx context.Context, c *cli.Env, saved *contexts.Context, urls []str
 // useIfFirst makes a context the current one, unless that would take commands away from another cluster.
 func useIfFirst(c *cli.Env, name string) error {
 	if _, err := os.Stat(c.Socket); err == nil || contexts.Current() != contexts.Default {
-		fmt.Fprintf(c.Out, "Use it with --context %s, or 'shoal context use %[1]s'.\n", name)
+		fmt.Fprintf(c.Out, "Use it with --context %s, or %s.\n", name, advice.UseContext.For(name))
 		return nil
 	}
 	if err := contexts.Use(name); err != nil {

@@ -28,6 +28,13 @@ func Service(ctx context.Context, c *cli.Env, s *shoalv1.Service, quiet bool) er
 	return follow(ctx, c, s, quiet, func(show func(client.Convergence)) error { return c.API().Converge(ctx, s, show) })
 }
 
+// WarnOfChange prints what the managers have said of a service's change.
+func WarnOfChange(c *cli.Env, changed *shoalv1.Service) {
+	for _, text := range changed.GetWarnings() {
+		fmt.Fprintf(c.Err, "warning: %s\n", text)
+	}
+}
+
 // Canary is Service for a service's canary. See [client.NewCanaryTracker] for verdict.
 func Canary(ctx context.Context, c *cli.Env, s *shoalv1.Service, verdict, quiet bool) error {
 	return follow(ctx, c, s, quiet, func(show func(client.Convergence)) error {

@@ -62,7 +62,8 @@ func WarnOfNotes(ctx context.Context, c *cli.Env, s *shoalv1.Service) {
 	if len(s.GetSpec().GetTask().GetContainer().GetMounts()) == 0 {
 		return
 	}
-	tasks, _ := c.Tasks(ctx, &shoalv1.ListTasksRequest{Service: s.Id}) // svc ps has the notes, too
+	job := spec.ServiceSpec{Mode: s.GetSpec().GetMode()}.Job()
+	tasks, _ := c.Tasks(ctx, &shoalv1.ListTasksRequest{Service: s.Id, All: job}) // svc ps has the notes, too
 	for _, t := range tasks {
 		if t.VolumeNote != "" {
 			fmt.Fprintf(c.Err, "warning: %s.%d: %s\n", s.GetSpec().GetName(), t.Slot, t.VolumeNote)

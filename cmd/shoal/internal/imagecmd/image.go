@@ -94,7 +94,7 @@ func imageRm(c *cli.Env) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{Use: "rm IMAGE [IMAGE...]", Short: "Remove images from a node", Example: "  shoal image rm web:1.3", Aliases: []string{"remove"}, Args: cli.AtLeast(1),
 		Long: `Rm removes a name of an image, and the image with its last name. It refuses if a task uses
-the image. An image that a service can still need loses its tag, and stays. It is removed
+the image. An image that a service can still need loses its tags, and stays. It is removed
 only with --force and its ID.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := c.NodeRef(cmd, node)
@@ -103,7 +103,8 @@ only with --force and its ID.`,
 			}
 			var errs []error
 			for _, a := range args {
-				resp, err := c.Node().ImageRemove(cmd.Context(), client.ForNode(&shoalv1.ImageRemoveRequest{Image: a, Force: force}, id))
+				req := &shoalv1.ImageRemoveRequest{Image: a, Force: force, UntagNeeded: true}
+				resp, err := c.Node().ImageRemove(cmd.Context(), client.ForNode(req, id))
 				if err != nil {
 					errs = append(errs, err)
 					continue

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -116,7 +117,8 @@ func awaitVoter(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo, limit time
 				case o.Role != spec.RoleManager:
 					return fmt.Errorf("node %s was made a %s in the meantime", o.Name, o.Role)
 				case o.Status == spec.NodeDown:
-					return cli.Pending("node %s will become a manager when it is back, because it is down now; to undo this, run 'shoal node demote %s'", o.Name, o.Name)
+					return cli.Pending("node %s will become a manager when it is back, because it is down now; to undo this, run %s",
+						o.Name, advice.UndoPromotion.For(o.Name))
 				case learns(o) && o.Message != far: // it goes forward
 					far, end = o.Message, time.Now().Add(limit)
 					done()

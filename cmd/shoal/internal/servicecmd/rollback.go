@@ -34,6 +34,7 @@ func revert(ctx context.Context, c *cli.Env, ref string, detach, quiet bool) err
 	}
 	c.FoundService(ref, resp.Msg.Service)
 	fmt.Fprintln(c.Out, resp.Msg.Service.GetSpec().GetName())
+	converge.WarnOfChange(c, resp.Msg.GetService())
 	if detach {
 		return nil
 	}

@@ -46,6 +46,7 @@ func svcScale(c *cli.Env) *cobra.Command {
 				}
 				c.FoundService(ch.ref, svc)
 				fmt.Fprintf(c.Out, "%s scaled to %d\n", ch.ref, ch.n)
+				converge.WarnOfChange(c, svc)
 				converge.WarnOfScaling(cmd.Context(), c, svc)
 				scaled = append(scaled, svc)
 			}

@@ -88,6 +88,7 @@ With --canary, the new version starts beside the old one, and gets a share of th
 				return err
 			}
 			fmt.Fprintln(c.Out, sp.Name)
+			converge.WarnOfChange(c, updated)
 			if f.Changed("on-missing-volume") {
 				converge.WarnOfVolumes(ctx, c, updated)
 			} else if f.Changed("replicas") {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -96,7 +97,7 @@ func moveIn(d *draft) error {
 		d.Spec.Task.Container = api.Container(d.container)
 	} else if len(d.args) == 0 {
 		return fmt.Errorf("service %s would have no backend and no program: add another with --backend-add, "+
-			"move it into the cluster with --image, or remove it with 'shoal svc rm %[1]s'", d.Spec.GetName())
+			"move it into the cluster with --image, or remove it with %s", d.Spec.GetName(), advice.RemoveService.For(d.Spec.GetName()))
 	}
 	return nil
 }

@@ -31,12 +31,13 @@ func shellVariables() map[string]string {
 }
 
 // loadStack reads stack files, and tells what of them has no effect.
-func loadStack(c *cli.Env, cmd *cobra.Command, files []string, raw bool) (*stack.File, error) {
-	if len(files) == 0 {
+func loadStack(c *cli.Env, cmd *cobra.Command, o stack.Options) (*stack.File, error) {
+	if len(o.Files) == 0 {
 		return nil, cli.UsageError(cmd, errors.New("no stack file: name one with -c, or - for standard input"))
 	}
 	logrus.SetOutput(io.Discard) // the library's own warnings: ours have file and line
-	f, err := stack.Load(cmd.Context(), stack.Options{Files: files, Stdin: c.In, Env: shellVariables(), Raw: raw})
+	o.Stdin, o.Env = c.In, shellVariables()
+	f, err := stack.Load(cmd.Context(), o)
 	if err != nil {
 		return nil, err
 	}
@@ -68,9 +69,15 @@ status is 0 only if all services run as the files say.`,
 			if timeout < 0 {
 				return cli.UsageError(cmd, fmt.Errorf("--timeout %s is negative: use a duration like 5m", timeout))
 			}
-			f, err := loadStack(c, cmd, files, false)
+			f, err := loadStack(c, cmd, stack.Options{Files: files, Lenient: true})
 			if err != nil {
 				return err
+			}
+			if f.Mistakes != nil {
+				if !stack.Tolerates(cmd.Context(), c.API(), args[0]) {
+					return f.Mistakes
+				}
+				fmt.Fprintln(c.Err, "warning:", f.Mistakes)
 			}
 			o, err := f.Objects(args[0])
 			if err != nil {
@@ -179,7 +186,7 @@ func stackConfig(c *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "config [flags]", Short: "Print the merged stack files, with variables substituted", Args: cli.Exactly(0),
 		Example: "  shoal stack config -c shop.yml -c production.yml",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			f, err := loadStack(c, cmd, files, raw)
+			f, err := loadStack(c, cmd, stack.Options{Files: files, Raw: raw})
 			if err != nil {
 				return err
 			}

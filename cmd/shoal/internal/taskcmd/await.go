@@ -14,6 +14,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/internal/sleep"
@@ -70,7 +71,8 @@ func awaitRunning(ctx context.Context, c *cli.Env, t *shoalv1.Task, runs func())
 		if why := unhealthy(t, since, time.Now()); why != "" {
 			// It is there, and goes on: see the health checks of tasks.
 			runs()
-			return fmt.Errorf("task %s is running but unhealthy: %s: see 'shoal logs %s', or remove it with 'shoal rm -f %s'", t.Name, why, t.Name, t.Name)
+			return fmt.Errorf("task %s is running but unhealthy: %s: see 'shoal logs %s', or remove it with %s",
+				t.GetName(), why, t.GetName(), advice.DestroyTask.For(t.GetName()))
 		}
 		if st >= spec.TaskRunning {
 			runs()
@@ -125,5 +127,6 @@ func taskFailed(c *cli.Env, t *shoalv1.Task) error {
 	if t.GetSpec().GetAutoRemove() {
 		return &cli.ExitError{Code: code, Err: fmt.Errorf("task %s %s: %s", t.Name, t.GetStatus().GetState(), t.GetStatus().GetMessage())}
 	}
-	return &cli.ExitError{Code: code, Err: fmt.Errorf("task %s %s: %s: see 'shoal logs %s'; 'shoal rm %s' frees its name", t.Name, t.GetStatus().GetState(), t.GetStatus().GetMessage(), t.Name, t.Name)}
+	return &cli.ExitError{Code: code, Err: fmt.Errorf("task %s %s: %s: see 'shoal logs %s'; %s frees its name",
+		t.GetName(), t.GetStatus().GetState(), t.GetStatus().GetMessage(), t.GetName(), advice.RemoveTask.For(t.GetName()))}
 }

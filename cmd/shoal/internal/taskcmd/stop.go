@@ -12,6 +12,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -46,7 +47,8 @@ func rmCmd(c *cli.Env) *cobra.Command {
 						return c.PointTo(cmd.Context(), a, err, "use 'shoal svc rm NAME'")
 					}
 					if !client.Ended(t) && t.Service == "" {
-						return fmt.Errorf("task %s is %s: run 'shoal stop %s' first, or 'shoal rm -f %s'", t.Name, t.GetStatus().GetState(), a, a)
+						return fmt.Errorf("task %s is %s: run %s first, or %s",
+							t.GetName(), t.GetStatus().GetState(), advice.StopTask.For(a), advice.DestroyTask.For(a))
 					}
 				}
 			}

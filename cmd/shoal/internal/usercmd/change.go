@@ -18,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
+	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -100,8 +101,9 @@ func (s *settings) printCredential(c *cli.Env, login *shoalv1.Login) error {
 	}
 	u, key := login.User, keys[len(keys)-1]
 	fmt.Fprintf(c.Out, "User %s has the role %s. Keep this credential secret, and set $SHOAL_CONTEXT to it:\n\n%s\n\n"+
-		"It works until %s, or until 'shoal user update --key-rm %.12s %[1]s'.\n",
-		u.Name, u.Role, s.key.Credential(login), time.UnixMilli(key.EndMs).Format("2006-01-02 15:04 MST"), key.Id)
+		"It works until %s, or until %s.\n",
+		u.Name, u.Role, s.key.Credential(login), time.UnixMilli(key.EndMs).Format("2006-01-02 15:04 MST"),
+		advice.EndCredential.For(key.GetId(), u.GetName()))
 	return nil
 }
 

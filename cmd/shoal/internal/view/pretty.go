@@ -149,6 +149,9 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 	for _, a := range v.VIPs {
 		p.line(0, "Virtual IP", fmt.Sprintf("%s on %s", strings.Trim(fmt.Sprint(a.Addrs), "[]"), nets.Of(a.Network)))
 	}
+	if v.HasEarlierRules() {
+		p.line(0, "Rules", "those from before feature level 14")
+	}
 	prettyStable(p, v, nets)
 	p.line(0, "Endpoint Mode", v.Spec.EndpointMode)
 	p.line(0, "Egress", v.Spec.Egress)

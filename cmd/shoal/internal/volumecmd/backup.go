@@ -16,7 +16,7 @@ import (
 )
 
 func volumeExport(c *cli.Env) *cobra.Command {
-	var node, output string
+	var node, output, tempDir string
 	var noPause bool
 	cmd := &cobra.Command{Use: "export VOLUME", Short: "Export a volume's files as a tar archive", Args: cli.Exactly(1),
 		Long: "Export writes a volume's files to a tar archive, with owners, modes, links, times and\nextended attributes. Sparse files stay sparse." +
@@ -33,10 +33,13 @@ func volumeExport(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return download(c, cmd, &shoalv1.VolumeExportRequest{Name: args[0], NoPause: noPause}, id, out)
+			return download(c, cmd, &shoalv1.VolumeExportRequest{Name: args[0], NoPause: noPause, TempDir: tempDir}, id, out)
 		}}
 	cmd.Flags().StringVarP(&output, "output", "o", "", "file to write (default: standard output)")
 	cmd.Flags().BoolVar(&noPause, "no-pause", false, "read the files while their writers run; the archive may be inconsistent")
+	cmd.Flags().StringVar(&tempDir, "temp-dir", "",
+		"directory on the volume's node for the temporary copy (default: beside the volumes)")
+	cmd.MarkFlagsMutuallyExclusive("no-pause", "temp-dir")
 	onVolumeNode(c, cmd, &node)
 	return cmd
 }

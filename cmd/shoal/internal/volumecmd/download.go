@@ -24,6 +24,9 @@ func download(c *cli.Env, cmd *cobra.Command, req *shoalv1.VolumeExportRequest, 
 		if first && !msg.GetCanPause() {
 			warnOfOlderNode(c, cmd, req.GetName(), node)
 		}
+		if first && req.GetTempDir() != "" && !msg.GetHasTempDir() {
+			fmt.Fprintln(c.Err, "warning: --temp-dir has no effect, because the volume's node runs an older version")
+		}
 		first = false
 		if note := msg.GetNote(); note != "" {
 			fmt.Fprintf(c.Err, "%s: %s\n", req.GetName(), note)

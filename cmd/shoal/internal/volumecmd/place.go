@@ -1,6 +1,7 @@
 package volumecmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -25,6 +26,9 @@ func backupNode(ctx context.Context, c *cli.Env, volume, ref string, imports boo
 			return "", err
 		}
 		if text := places.Mismatch(volume, nodes[0].GetName()); text != "" && (!imports || !missed(ctx, c, places, volume)) {
+			if used := places.InUse(volume)[0]; imports && used.GetAway() != "" {
+				text += ", and takes over if " + used.GetNodeName() + " is removed"
+			}
 			fmt.Fprintf(c.Err, "warning: %s\n", text)
 		}
 		return nodes[0].GetId(), nil
@@ -36,7 +40,7 @@ func backupNode(ctx context.Context, c *cli.Env, volume, ref string, imports boo
 			volume, places.Self)
 		return "", nil
 	case len(meant) == 0:
-		if text := places.Mismatch(volume, places.Self); text != "" {
+		if text := cmp.Or(places.Mismatch(volume, places.Self), places.Rival(volume)); text != "" {
 			fmt.Fprintf(c.Err, "warning: %s\n", text)
 		}
 		return "", nil

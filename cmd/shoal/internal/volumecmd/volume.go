@@ -139,9 +139,12 @@ func volumeInspect(c *cli.Env) *cobra.Command {
 
 func volumeRm(c *cli.Env) *cobra.Command {
 	var node string
-	var force bool
+	var force, giveUp bool
 	cmd := &cobra.Command{Use: "rm VOLUME [VOLUME...]", Short: "Remove volumes and their data", Example: "  shoal volume rm data", Aliases: []string{"remove"}, Args: cli.AtLeast(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if giveUp {
+				return giveUpVolumes(c, cmd, node, args)
+			}
 			id, err := c.NodeRef(cmd, node)
 			if err != nil {
 				return err
@@ -157,8 +160,27 @@ func volumeRm(c *cli.Env) *cobra.Command {
 			return errors.Join(errs...)
 		}}
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "succeed if a volume doesn't exist")
+	cmd.Flags().BoolVar(&giveUp, "give-up", false,
+		"forget the volume of a --node that is down or removed; its replica starts without the data")
 	c.OnNode(cmd, &node)
 	return cmd
+}
+
+// giveUpVolumes has the managers forget volumes of a node that doesn't answer.
+func giveUpVolumes(c *cli.Env, cmd *cobra.Command, node string, names []string) error {
+	if node == "" {
+		return cli.UsageError(cmd, errors.New("--give-up needs the --node that is down or removed"))
+	}
+	var errs []error
+	for _, name := range names {
+		req := &shoalv1.MoveVolumeRequest{Id: spec.NewID(), Name: name, From: node, GiveUp: true}
+		if _, err := c.Control().MoveVolume(cmd.Context(), connect.NewRequest(req)); err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		fmt.Fprintln(c.Out, name)
+	}
+	return errors.Join(errs...)
 }
 
 func volumePrune(c *cli.Env) *cobra.Command {

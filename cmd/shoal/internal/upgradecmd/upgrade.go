@@ -1,0 +1,139 @@
+// Package upgradecmd has the command 'upgrade': what an upgrade changes, and the choice of a service's rules.
+package upgradecmd
+
+import (
+	"context"
+	"fmt"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/earlier/outlook"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// New returns the command 'upgrade'.
+func New(c *cli.Env) *cobra.Command {
+	cmd := cli.Group("upgrade", "Prepare and complete an upgrade of Shoal", nil, check(c),
+		choose(c, "adopt", state.ChooseCurrent, "Give services of an earlier version the current rules",
+			`Adopt gives services the rules that new services have: one budget for updates and drains, readers
+that run on the node with the data, and replicas that wait for lost files. Readers on other
+nodes are replaced. The earlier rules can't be chosen again.`),
+		choose(c, "keep", spec.RulesKept, "Keep the earlier rules of services, and end doctor's warning",
+			"Keep notes that services are meant to have the rules of the version that created them."))
+	cmd.Example = "  ./shoal-new upgrade check\n  shoal upgrade adopt db"
+	return cmd
+}
+
+func choose(c *cli.Env, verb, rules, short, long string) *cobra.Command {
+	return &cobra.Command{
+		Use: verb + " SERVICE [SERVICE...]", Short: short, Long: long, Example: "  shoal upgrade " + verb + " web",
+		Args: cli.AtLeast(1), ValidArgsFunction: c.Complete(c.ServiceNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return c.ForEach(args, func(ref string) error {
+				s, err := c.API().UpdateService(cmd.Context(), &shoalv1.UpdateServiceRequest{Ref: ref, Rules: rules})
+				if err == nil {
+					c.FoundService(ref, s)
+				}
+				return err
+			})
+		},
+	}
+}
+
+func check(c *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "check", Short: "Show what an upgrade to this version changes in the cluster",
+		Long: `Check compares the cluster with this version of Shoal. Run the new binary on a manager, or with a
+context, before you upgrade the first node. It changes nothing.`,
+		Example: "  ./shoal-new upgrade check\n  ./shoal-new upgrade check -o json", Args: cli.Exactly(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cluster, err := read(cmd.Context(), c)
+			if err != nil {
+				return err
+			}
+			changes := outlook.Of(cluster)
+			if c.Output == "json" {
+				return c.JSON(struct {
+					ClusterLevel int              `json:"cluster_level"`
+					Level        int              `json:"level"`
+					Changes      []outlook.Change `json:"changes"`
+				}{cluster.Level, state.Level, changes})
+			}
+			fmt.Fprintf(c.Out, "The cluster is at feature level %d, and this version has level %d.\n", cluster.Level, state.Level)
+			switch {
+			case cluster.Level > state.Level:
+				return fmt.Errorf("this version is older than the cluster: use one of level %d or newer", cluster.Level)
+			case len(changes) == 0:
+				fmt.Fprintln(c.Out, "Nothing changes for its services and users.")
+			}
+			for _, ch := range changes {
+				fmt.Fprintf(c.Out, "\n%s %s: %s\n", ch.Kind, ch.Name, ch.Text)
+				if ch.Hint != "" {
+					fmt.Fprintf(c.Out, "  %s\n", ch.Hint)
+				}
+			}
+			return nil
+		},
+	}
+	c.OutputFlag(cmd, "json")
+	return cmd
+}
+
+// read lists what the cluster has. It uses only calls that its level knows.
+func read(ctx context.Context, c *cli.Env) (out outlook.Cluster, _ error) {
+	info, err := c.Local().Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	if err != nil {
+		return out, err
+	}
+	out.Level = int(info.Msg.GetClusterLevel())
+	services, err := c.Services(ctx)
+	if out.Services, err = converted(services, err, api.ToService); err != nil {
+		return out, err
+	}
+	networks, _, err := c.Networks(ctx)
+	if out.Networks, err = converted(networks, err, api.ToNetwork); err != nil {
+		return out, err
+	}
+	nodes, _, err := c.Nodes(ctx)
+	if out.Nodes, err = converted(nodes, err, api.ToNode); err != nil {
+		return out, err
+	}
+	volumes, err := c.API().Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
+	if out.Copies = volumes.GetCopies(); err != nil || out.Level < spec.LevelUsers {
+		return out, err
+	}
+	return out, readUsers(ctx, c, &out)
+}
+
+func readUsers(ctx context.Context, c *cli.Env, into *outlook.Cluster) error {
+	users, err := c.Control().ListUsers(ctx, connect.NewRequest(&shoalv1.ListUsersRequest{}))
+	if connect.CodeOf(err) == connect.CodePermissionDenied {
+		fmt.Fprintln(c.Err, "warning: the changes for users are left out, because only admins can list users")
+		return nil
+	} else if err != nil {
+		return err
+	}
+	for _, u := range users.Msg.GetUsers() {
+		into.Users = append(into.Users, api.ToUser(u))
+	}
+	shown, err := c.Control().ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
+	if err != nil {
+		return err
+	}
+	into.Pools, err = api.Prefixes("pool", shown.Msg.GetCluster().GetAddressPools())
+	return err
+}
+
+// converted converts the result of a list, unless that has failed.
+func converted[A, B any](in []A, err error, convert func(A) (B, error)) ([]B, error) {
+	out := make([]B, len(in))
+	for i := 0; i < len(in) && err == nil; i++ {
+		out[i], err = convert(in[i])
+	}
+	return out, err
+}

@@ -1,0 +1,41 @@
+package stack
+
+import (
+	"context"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+)
+
+// Versions below strictLevel ignored some lines that are errors now. A stack that they have created gets warnings.
+const strictLevel = 14
+
+// ofEarlierVersion reports whether a service belongs to a stack, and keeps the rules of such a version.
+func ofEarlierVersion(s *shoalv1.Service, stack string, level int) bool {
+	return s.GetSpec().GetLabels()[LabelStack] == stack && (level < strictLevel || s.GetRules() != "")
+}
+
+// Tolerates reports whether a running stack is deployed in spite of [File.Mistakes]. It returns false if the cluster
+// doesn't answer.
+func Tolerates(ctx context.Context, c *client.Client, stack string) bool {
+	info, err := c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	if err != nil {
+		return false
+	}
+	services, _ := c.Services(ctx)
+	return slices.ContainsFunc(services, func(s *shoalv1.Service) bool {
+		return ofEarlierVersion(s, stack, int(info.Msg.GetClusterLevel()))
+	})
+}
+
+// tolerated returns err, or turns it into a warning if the stack is of an earlier version.
+func (p *Plan) tolerated(err error) error {
+	if err == nil || !p.earlier {
+		return err
+	}
+	p.Warnings = append(p.Warnings, err.Error())
+	return nil
+}
