@@ -4,7 +4,7 @@ SHELL := /bin/bash
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 
-.PHONY: FORCE check test-scenarios test-days test-fuzz test-all test-lint test-compat test-unit-long test-vm-long test-advised test-race test-upgrade test-demo test-systemd test-mutants
+.PHONY: FORCE check test-scenarios test-days test-fuzz test-all test-lint test-compat test-behaviour test-unit-long test-vm-long test-advised test-race test-upgrade test-demo test-systemd test-mutants
 .PHONY: ui ui-pictures ebpf test-long test-data test-clients test-windows test-kubernetes kind record-swarm test-kernels vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
 
 help: ## show this
@@ -53,6 +53,9 @@ test-vet: ## gofmt, go vet, TypeScript's checks
 
 test-lint: ## staticcheck; golangci-lint for changed lines
 	@scripts/test lint
+
+test-behaviour: ## what worked with the released versions still works, also through an upgrade
+	@scripts/test behaviour
 
 test-compat: ## exported Go names are those of the released versions; client builds for macOS and Windows
 	@scripts/test compat

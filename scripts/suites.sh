@@ -98,6 +98,14 @@ suite_upgrade() {
   done
 }
 
+# The releases' own scenarios and days against today's code, and days that span an upgrade.
+suite_behaviour() {
+  local packages names='TestReleasedScenarios TestReleasedDays TestSpanningDays TestUpgradeChoices'
+  packages=$(go list ./integration/... | grep -E '/(scenarios|days)$')
+  finish # the labs' nodes would be too slow beside a linter
+  want=$names SHOAL_TEST_RELEASES=1 plain uncached tests behaviour go_test "$packages" "^(${names// /|})\$" -p 1 -timeout 3h
+}
+
 # With the slow tests, and with five times as many cases in property tests.
 suite_unit-long() { compile compile_units -race && slow units unit-long -race; }
 

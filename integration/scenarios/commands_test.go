@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,6 +19,7 @@ var leftOut = map[string]string{
 	"port-forward": "it connects from a task's network namespace",
 	"top":          "it lists a task's processes",
 	"trace":        "it follows a packet through the kernel's rules",
+	"upgrade keep": "it needs a service of a release: TestUpgradeChoices of integration/days has one",
 	"flows":        "it reads the kernel's connections",
 }
 
@@ -39,12 +41,12 @@ func TestEveryCommand(t *testing.T) {
 		}
 	}
 	for group := range leftOut {
-		if !strings.Contains(string(manual), "\n## shoal "+group+"\n") {
+		if !strings.Contains(string(manual), "## shoal "+group+"\n") {
 			t.Errorf("leftOut has %q, which is no command", group)
 		}
 	}
 	for _, heading := range regexp.MustCompile(`(?m)^##+ (shoal (\S+).*)`).FindAllStringSubmatch(string(manual), -1) {
-		command, reason := heading[1], leftOut[heading[2]]
+		command, reason := heading[1], cmp.Or(leftOut[heading[2]], leftOut[strings.TrimPrefix(heading[1], "shoal ")])
 		runs := strings.Contains(typed, command+" ")
 		if !runs && reason == "" {
 			t.Errorf("no scenario runs '%s': add one, or a reason to leftOut", command)

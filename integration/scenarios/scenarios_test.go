@@ -16,8 +16,10 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(world.Main(m.Run, 6)) }
 
-func TestScenarios(t *testing.T) {
-	params := script.Params(t.Context(), "testdata")
+func TestScenarios(t *testing.T) { runScenarios(t, "testdata") }
+
+func runScenarios(t *testing.T, dir string) {
+	params := script.Params(t.Context(), dir)
 	params.Cmds["step"] = play.Verb(t.Context())
 	testscript.Run(t, params)
 }

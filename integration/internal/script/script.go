@@ -61,6 +61,7 @@ var verbs = map[string]verb{
 	"wireguard":   {usage: "NODE...", run: (*scenario).wireGuard},
 	"look":        {usage: "WHAT [ARGUMENT...]", negated: program("look")},
 	"refuses":     {usage: "PATTERN COMMAND...", run: (*scenario).refuses},
+	"follow":      {usage: "ADVICE [WORD=VALUE...]", run: (*scenario).follow},
 	"mark":        {run: (*scenario).mark},
 	"undisturbed": {run: (*scenario).undisturbed},
 	"backends":    {usage: "SERVICE COUNT", run: (*scenario).backends},

@@ -56,7 +56,7 @@ func (r Result) Change() string {
 // unset: Docker 20.10 ignores its context if DOCKER_HOST exists.
 func (w *World) Env(n *Node, user string) map[string]string {
 	env := map[string]string{
-		"PATH": binaries + ":" + os.Getenv("PATH"), "HOME": filepath.Join(w.Dir, "home", cmp.Or(user, "root")),
+		"PATH": cmp.Or(w.binaries, binaries) + ":" + os.Getenv("PATH"), "HOME": filepath.Join(w.Dir, "home", cmp.Or(user, "root")),
 		"SHOAL_SOCKET": "", "SHOAL_CONTEXT": "", "DOCKER_HOST": "", "DOCKER_CONTEXT": "",
 		"GOGC": "400", // a short command spends much of its time in its first collections
 	}

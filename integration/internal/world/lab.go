@@ -1,6 +1,7 @@
 package world
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +28,10 @@ var appProgram = sync.OnceValues(func() ([]byte, error) {
 })
 
 // Lab starts managers with the real kernel and containerd. It needs root. They reach no registry.
-func Lab(ctx context.Context, nodes int) (_ *World, err error) {
+func Lab(ctx context.Context, nodes int) (*World, error) { return ReleaseLab(ctx, nodes, "") }
+
+// ReleaseLab is Lab with another program than today's, unless that is empty.
+func ReleaseLab(ctx context.Context, nodes int, program string) (_ *World, err error) {
 	w := &World{Unsaved: 5 * time.Second}
 	if w.program, err = appProgram(); err != nil {
 		return nil, err
@@ -35,13 +39,18 @@ func Lab(ctx context.Context, nodes int) (_ *World, err error) {
 	if w.Dir, err = os.MkdirTemp(memory, "w"); err != nil {
 		return nil, err
 	}
+	if program != "" {
+		if err := w.install(program); err != nil {
+			return nil, err
+		}
+	}
 	name := fmt.Sprintf("d%dx%d", os.Getpid()%100_000, worlds.Add(1))
 	release, err := leftover.Hold("lab", name)
 	if err != nil {
 		return nil, err
 	}
 	l, err := lab.Up(ctx, lab.Options{Name: name, Nodes: nodes, Managers: nodes, Containers: true, Cards: lab.CardsVirtio,
-		Binary: filepath.Join(binaries, "shoal")})
+		Binary: filepath.Join(cmp.Or(w.binaries, binaries), "shoal")})
 	if err != nil {
 		release()
 		return nil, err

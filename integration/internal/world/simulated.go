@@ -15,7 +15,6 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 )
 
@@ -108,7 +107,7 @@ func (w *World) ready(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if info.Msg.ClusterLevel < state.Level {
+		if info.Msg.GetClusterLevel() < info.Msg.GetLevel() {
 			return fmt.Errorf("%s is at feature level %d", n.Name, info.Msg.ClusterLevel)
 		}
 	}

@@ -37,6 +37,8 @@ type World struct {
 	serve   func(at netip.AddrPort, on bool) error
 	program []byte // of package app, for images
 	close   func() error
+
+	binaries string // the directory with its own shoal; empty: it has the one under test
 }
 
 // Machine is a node's computer.

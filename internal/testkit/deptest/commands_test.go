@@ -19,6 +19,7 @@ var portable = []string{
 	"./internal/waytext",
 	"./internal/defaults", "./internal/distance", "./internal/durable", "./internal/findings", "./internal/imagecheck", "./internal/msgio", "./internal/registryauth",
 	"./internal/reserved", "./internal/sleep", "./internal/textfile", "./internal/certpem", "./internal/access",
+	"./internal/advice", "./internal/earlier/...",
 	"./internal/machine", "./internal/sorted", "./internal/cause/...", "./internal/problems", "./internal/prose",
 	"./control/...", "./ipam", "./internal/eventlog", // for snapshots
 	"./internal/routing", "./internal/calls", "./internal/ownnames", "./internal/volumehome",

@@ -19,6 +19,7 @@ type allowedSkip struct {
 var allowedSkips = []allowedSkip{
 	{suites: "e2e", tests: "integration ", message: "takes minutes", reason: "slow: runs in make test-long or test-vm-long"},
 	{suites: "scenarios", message: "runs in make test-days", reason: "slow: runs in make test-days"},
+	{suites: "scenarios|days", message: "runs in make test-behaviour", reason: "builds releases: runs in make test-behaviour"},
 	{suites: "e2e|unit|race", message: "runs in make test-upgrade", reason: "builds old versions: runs in make test-upgrade"},
 	{suites: "unit|race", message: "runs in make test-unit-long", reason: "slow: runs in make test-unit-long"},
 	{suites: "e2e", tests: "integration Test(Clients|Compose|Ansible|LikeSwarm|Nerdctl)$", message: "test-clients",

@@ -25,6 +25,9 @@ func Image(team string) string { return "localhost:1/" + team + "/app:stable" }
 // NextImage returns another image of a team, which no stack file names.
 func NextImage(team string) string { return "localhost:1/" + team + "/app:next" }
 
+// Mistyped returns the name of an image that doesn't exist.
+func Mistyped(team string) string { return "localhost:1/" + team + "/app:no-such" }
+
 // Password returns the secret in a team's variables, config and health checks' output.
 func Password(team string) string { return "hunter2-" + team }
 

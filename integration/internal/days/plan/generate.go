@@ -24,7 +24,7 @@ type generator struct {
 // Generate returns the day of a seed, with at least the given number of steps. Each day has only a few services and
 // habits, because rare combinations are then common on some days.
 func Generate(seed uint64, steps int) Day {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), day: Day{Files: map[string]Stack{}}}
+	g := newGenerator(seed)
 	for _, team := range Teams[:1+g.IntN(len(Teams))] {
 		s := Stack{Team: team, Services: map[string]Service{}, Reserves: g.oneIn(2), Routed: g.oneIn(4)}
 		for range 3 - 2*len(g.stacks) {
@@ -36,9 +36,7 @@ func Generate(seed uint64, steps int) Day {
 	today := g.Perm(len(habits))[:5]
 	for len(g.day.Steps) < steps {
 		if len(g.pending) > 0 && g.oneIn(2) {
-			next := g.pending[0]
-			g.pending = g.pending[1:]
-			next()
+			g.next()
 		} else if g.oneIn(10) {
 			pick(g, habits...)(g)
 		} else {
@@ -46,6 +44,17 @@ func Generate(seed uint64, steps int) Day {
 		}
 	}
 	return g.day
+}
+
+func newGenerator(seed uint64) *generator {
+	return &generator{Rand: rand.New(rand.NewPCG(seed, 0)), day: Day{Files: map[string]Stack{}}}
+}
+
+// next adds the steps that have waited longest.
+func (g *generator) next() {
+	do := g.pending[0]
+	g.pending = g.pending[1:]
+	do()
 }
 
 func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }

@@ -100,6 +100,9 @@ func (g *generator) stableAddresses() string {
 func badRelease(g *generator) {
 	name, _ := g.service()
 	action := pick(g, "pause", "rollback")
+	if g.release%3 == 2 { // it draws nothing
+		g.step("shoal svc update --image=%s --update-failure-action=rollback %s", Mistyped(Owner(name)), name)
+	}
 	g.command(name, "svc update --env-add=SICK=1 --env-add=RELEASE=r%d --health-start-period=100ms --update-failure-action=%s%s %s",
 		g.nextRelease(), action, g.singleWriter(), name)
 	if action == "pause" {

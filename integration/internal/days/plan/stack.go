@@ -26,6 +26,7 @@ type Service struct {
 	Release     int // a variable, whose change replaces the tasks
 	Parallelism int
 	StopFirst   bool
+	OnePerNode  bool
 }
 
 // Stack is a stack file.
@@ -83,6 +84,9 @@ services:
 		}
 		if s.Reserves {
 			resources = `, resources: {reservations: {cpus: "0.1"}}`
+		}
+		if v.OnePerNode {
+			resources += ", placement: {max_replicas_per_node: 1}"
 		}
 		if s.Routed {
 			more += fmt.Sprintf("    x-routes: [\"http://%s.test/%s:80\"]\n", s.Team, v.Role)

@@ -31,11 +31,14 @@ func (t *turn) checkBudget() {
 	}
 }
 
-// checkUndisturbed checks that no replica stops for a change of routes, addresses, encryption or the cluster's settings.
+// checkUndisturbed checks that no replica stops for a change of routes, addresses, encryption or the cluster's settings,
+// or for an image that doesn't exist.
 func (t *turn) checkUndisturbed() {
 	noun, _, _ := strings.Cut(t.action, " ")
 	harmless := slices.Contains([]string{"net", "address", "route", "cluster"}, noun) || t.Flag("route-add")+t.Flag("route-rm") != ""
-	if !harmless || len(t.before.moves) > 0 {
+	// A replica of a drained node leaves in any case.
+	mistyped := strings.HasSuffix(t.Flag("image"), ":no-such") && !t.before.anyNode(func(node string) bool { return !t.before.usable(node) })
+	if !harmless && !mistyped || len(t.before.moves) > 0 {
 		return
 	}
 	for _, m := range t.now.stops {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
@@ -28,7 +29,7 @@ func (p *programs) Prepare(ctx context.Context, t runtime.Task, progress func(st
 		}
 	}
 	if err != nil {
-		return s, fmt.Errorf("node %s: %w", p.images.node, err)
+		return s, cause.Errorf(cause.NoImage, "node %s: %w", p.images.node, err)
 	}
 	var image struct {
 		Config struct{ Entrypoint, Cmd, Env []string }
