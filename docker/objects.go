@@ -230,13 +230,13 @@ func containerStatus(t *shoalv1.Task) *swarm.ContainerStatus {
 	return nil
 }
 
-// waitsItsTurn reports whether a task only waits for another to end, or for the delay of a restart.
+// waitsItsTurn reports whether a task only waits for another to end, for its image, or for the delay of a restart.
 func waitsItsTurn(t *shoalv1.Task) bool {
 	if t.GetStatus().GetState() != spec.TaskPending.String() || t.GetDesired() != spec.DesiredRunning {
 		return false
 	}
 	why := causeof.Task(t)
-	return why.Code == cause.WaitsForOld || why.Code == cause.WaitsForTurn || why.Arg(cause.Restart) != ""
+	return why.Code == cause.WaitsForOld || why.Code == cause.WaitsForTurn || why.Code == cause.Progress || why.Arg(cause.Restart) != ""
 }
 
 // Node is a node as Docker's API has it.

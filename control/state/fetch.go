@@ -65,6 +65,15 @@ func (fs fetches) pending(t *task) bool {
 	return ok && !f.Done
 }
 
+// failed reports whether a task's node can't get its image, and the task's cause says so.
+func (fs fetches) failed(t *task) bool { return fs[t.ID].Failure != "" && t.why().Code == cause.NoImage }
+
+// awaitsImage reports whether a task has no node because the last plan had it wait for its image.
+func awaitsImage(t *task) bool {
+	code := t.why().Code
+	return t.Node == "" && (code == cause.Progress || code == cause.NoImage)
+}
+
 func (fs fetches) snapshot() []imageFetch {
 	return slices.SortedFunc(maps.Values(fs), func(a, b imageFetch) int { return cmp.Compare(a.Task, b.Task) })
 }

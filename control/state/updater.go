@@ -128,13 +128,10 @@ func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool
 				return t, false
 			}
 		case spec.TaskPending:
-			if p.s.fetches.pending(t) && sp.stale != nil {
-				if t.why().Code == cause.NoImage {
-					return t, false
-				}
-				continue
+			if sp.stale != nil && p.s.fetches.failed(t) {
+				return t, false
 			}
-			if t != sp.best || sp.ending || awaitsOld(t) || awaitsMove(t) || awaitsTurn(t) || p.waits(sv.v, t) {
+			if t != sp.best || sp.ending || awaitsOld(t) || awaitsMove(t) || awaitsTurn(t) || awaitsImage(t) || p.waits(sv.v, t) {
 				continue // nobody has looked for its node yet
 			}
 			until, past := p.past(max(t.Created, t.NotBefore), monitor)

@@ -109,7 +109,8 @@ func (d diagnosis) unplaced() *Problem {
 	t := d.newest(func(t *shoalv1.Task) bool {
 		_, _, unplaced := client.Unplaced(t)
 		pausing := t.NotBeforeMs > t.GetStatus().GetAtMs() // before a restart
-		return Wanted(t) && (unplaced || inState(t, spec.TaskPending) && t.GetStatus().GetMessage() != "" && !pausing &&
+		fetching := causeof.Task(t).Code == cause.Progress
+		return Wanted(t) && (unplaced || inState(t, spec.TaskPending) && t.GetStatus().GetMessage() != "" && !pausing && !fetching &&
 			(causeof.Task(t).Code == cause.NoNode || t.Attempt == 0 && d.age(t.CreatedMs) > usualStart))
 	})
 	if t == nil {

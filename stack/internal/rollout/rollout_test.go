@@ -11,8 +11,10 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -146,6 +148,16 @@ func TestRun(t *testing.T) {
 			w.add("migrate", spec.RestartNone, always(running))
 			w.add("web", "", always(running), Need{Service: "migrate", Condition: Completed})
 			w.expect(t, Options{}, map[string]int{"migrate": 0}, "has not completed within 10m0s")
+		},
+		"a slow pull before the old replica stops": func(t *testing.T, w *world) {
+			w.add("db", "", after(300*s, spec.TaskPending, running))
+			w.report = func(_ time.Duration, now *shoalv1.WatchResponse) error {
+				if st := now.Tasks[0].Status; st.State == spec.TaskPending.String() {
+					st.Cause = api.Cause(cause.Progressf("waits until node1 has its image"))
+				}
+				return nil
+			}
+			w.expect(t, Options{}, map[string]int{"db": 0})
 		},
 		"a longer timeout": func(t *testing.T, w *world) {
 			w.add("migrate", spec.RestartNone, after(time.Hour, running, spec.TaskComplete))

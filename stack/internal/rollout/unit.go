@@ -11,6 +11,8 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -175,6 +177,9 @@ func (u *unit) count(s *shoalv1.Service, sp spec.ServiceSpec, tasks []*shoalv1.T
 		switch state {
 		case spec.TaskPending:
 			waiting = append(waiting, t.Slot)
+			if causeof.Task(t).Code == cause.Progress { // a node gets its image, and reports a pull that stalls
+				r.busy, u.moved = r.busy+1, time.Now()
+			}
 		case spec.TaskAssigned, spec.TaskPreparing:
 			r.busy++
 			if text := t.Status.Message; t.Attempt == 0 && text != u.pulls[t.Id] { // a pull advances
