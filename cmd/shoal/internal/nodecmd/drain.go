@@ -10,6 +10,8 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
+	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/cause/causeof"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -89,15 +91,34 @@ func dataOn(ctx context.Context, c *cli.Env, node *shoalv1.NodeInfo) (string, er
 	for _, v := range known.GetCopies() {
 		elsewhere[v.GetName()] = elsewhere[v.GetName()] || v.GetNode() != node.GetId() && !v.GetEmpty()
 	}
-	var names []string
+	var names, forgotten []string
 	for _, v := range known.GetCopies() {
 		if v.GetNode() == node.GetId() && !v.GetEmpty() && !v.GetMounted() && !v.GetLost() && (v.GetHome() || !elsewhere[v.GetName()]) {
-			names = append(names, v.GetName())
+			if names = append(names, v.GetName()); len(v.GetWriters()) == 0 {
+				forgotten = append(forgotten, v.GetName())
+			}
 		}
 	}
 	if len(names) == 0 {
 		return "", err
 	}
+	released, err := releasedTasks(ctx, c, forgotten)
 	return fmt.Sprintf("%s has the data of these volumes: %s; to get it back, join the node again under its name, "+
-		"or restore backups with 'shoal volume import'", node.GetName(), spec.FormatNames(names)), nil
+		"or restore backups with 'shoal volume import'%s", node.GetName(), spec.FormatNames(names), released), err
+}
+
+// releasedTasks names the tasks that wait for volumes which the managers are about to forget.
+func releasedTasks(ctx context.Context, c *cli.Env, volumes []string) (text string, err error) {
+	if len(volumes) == 0 {
+		return "", nil
+	}
+	tasks, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{})
+	for _, t := range tasks {
+		for _, m := range t.GetSpec().GetContainer().GetMounts() {
+			if causeof.Task(t).Code == cause.WaitsForData && slices.Contains(volumes, m.GetSource()) {
+				text += fmt.Sprintf("; task %s has waited for %s, and now starts without that data", t.GetName(), m.GetSource())
+			}
+		}
+	}
+	return text, err
 }

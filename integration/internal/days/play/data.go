@@ -33,14 +33,21 @@ func (t *turn) told(volume string) bool {
 	return t.warns(volume) && (t.Fault() || t.Detached() || strings.Contains(t.result.Stderr, volume))
 }
 
+// abandoned reports whether the user has removed both the node and the service of a volume's data.
+func (t *turn) abandoned(volume string) bool {
+	d, written := t.now.data[volume]
+	released := strings.Contains(t.result.Stderr, "has waited for "+volume+", and now starts without")
+	return written && t.now.nodes[d.node] == nil && (released || !t.now.hasWriter(volume))
+}
+
 // checkData checks that writers have the acknowledged records, and that these still exist (promises 1 and 4).
 func (t *turn) checkData() {
 	for volume, d := range t.now.data {
 		if t.action == "volume rm" && t.result.Code == 0 && t.args[0] == volume && t.unplugged[volume] {
 			t.forsaken[volume] = true // the user has given up what the disk has
 		}
-		if t.now.nodes[d.node] == nil && !t.now.hasWriter(volume) {
-			t.forsaken[volume] = true // the user has removed both its node and its service
+		if t.abandoned(volume) {
+			t.forsaken[volume] = true
 		}
 		if t.forsaken[volume] {
 			continue
@@ -118,7 +125,7 @@ func (t *turn) checkKept(volume string, d data) {
 func (t *turn) checkReaders() {
 	for _, p := range t.now.programs {
 		if v := p.volume; p.role == plan.Reader && !t.forsaken[v] && !t.split[v] && !t.now.shared(v) && !t.told(v) &&
-			!t.now.data[v].within(t.now.copies[volumeCopy{v, p.node}]) {
+			!t.abandoned(v) && !t.now.data[v].within(t.now.copies[volumeCopy{v, p.node}]) {
 			t.report("1/without-data", p.service, nil, "%s doesn't see what was written to %s on %s", p, v, t.now.data[v].node)
 		}
 	}
