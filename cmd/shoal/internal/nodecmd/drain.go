@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
@@ -112,11 +113,23 @@ func releasedTasks(ctx context.Context, c *cli.Env, volumes []string) (text stri
 	if len(volumes) == 0 {
 		return "", nil
 	}
+	services, err := c.Services(ctx)
+	if err != nil {
+		return "", err
+	}
 	tasks, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{})
 	for _, t := range tasks {
-		for _, m := range t.GetSpec().GetContainer().GetMounts() {
-			if causeof.Task(t).Code == cause.WaitsForData && slices.Contains(volumes, m.GetSource()) {
-				text += fmt.Sprintf("; task %s has waited for %s, and now starts without that data", t.GetName(), m.GetSource())
+		i := slices.IndexFunc(services, func(s *shoalv1.Service) bool { return s.GetId() == t.GetService() })
+		if i < 0 || causeof.Task(t).Code != cause.WaitsForData {
+			continue
+		}
+		service, err := api.ToService(services[i])
+		if err != nil {
+			return "", err
+		}
+		for _, u := range service.VolumeUses(int(t.GetSlot())) {
+			if slices.Contains(volumes, u.Name) {
+				text += fmt.Sprintf("; task %s has waited for %s, and now starts without that data", t.GetName(), u.Name)
 			}
 		}
 	}
