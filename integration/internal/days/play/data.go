@@ -12,11 +12,10 @@ func (s *state) shared(volume string) bool {
 	return s.anyService(func(v service) bool { return v.role() == plan.Writer && v.volume(1) == volume && v.replicas() > 1 })
 }
 
-// hasWriter reports whether a service writes to a volume, in one of the slots that days use.
-func (s *state) hasWriter(volume string) bool {
-	return s.anyService(func(v service) bool {
-		return v.role() != plan.Reader && v.role() != plan.Job && slices.ContainsFunc([]int{1, 2, 3, 4}, func(slot int) bool { return v.volume(slot) == volume })
-	})
+// writesTo reports whether a service writes to a volume, in one of the slots that days use.
+func (v service) writesTo(volume string) bool {
+	return v.role() != plan.Reader && v.role() != plan.Job &&
+		slices.ContainsFunc([]int{1, 2, 3, 4}, func(slot int) bool { return v.volume(slot) == volume })
 }
 
 func (s *state) anyService(match func(service) bool) bool {
@@ -36,8 +35,10 @@ func (t *turn) told(volume string) bool {
 // abandoned reports whether the user has removed both the node and the service of a volume's data.
 func (t *turn) abandoned(volume string) bool {
 	d, written := t.now.data[volume]
+	removed := t.now.nodes[d.node] == nil || t.removed[d.node] && !d.within(t.now.copies[volumeCopy{volume, d.node}])
 	released := strings.Contains(t.result.Stderr, "has waited for "+volume+", and now starts without")
-	return written && t.now.nodes[d.node] == nil && (released || !t.now.hasWriter(volume))
+	remains := t.now.anyService(func(v service) bool { return v.writesTo(volume) && t.before.services[v.Spec.Name].Service != nil })
+	return written && removed && (released || !remains)
 }
 
 // checkData checks that writers have the acknowledged records, and that these still exist (promises 1 and 4).
@@ -46,7 +47,7 @@ func (t *turn) checkData() {
 		if t.action == "volume rm" && t.result.Code == 0 && t.args[0] == volume && t.unplugged[volume] {
 			t.forsaken[volume] = true // the user has given up what the disk has
 		}
-		if t.abandoned(volume) {
+		if t.removed[d.node] = t.removed[d.node] || t.now.nodes[d.node] == nil; t.abandoned(volume) {
 			t.forsaken[volume] = true
 		}
 		if t.forsaken[volume] {
@@ -81,7 +82,7 @@ func (t *turn) circumstances(volume, node string, p program) facts {
 	otherJob := s.anyService(func(o service) bool { return o.role() == plan.Job && o.Spec.Name != p.service && o.volume(1) == volume })
 	return facts{
 		"was-shared": t.split[volume], "disk-away": t.unplugged[volume],
-		"shared-with-job": otherJob || p.role == plan.Job && t.now.hasWriter(volume),
+		"shared-with-job": otherJob || p.role == plan.Job && t.now.anyService(func(o service) bool { return o.writesTo(volume) }),
 		"data-node-off":   node == s.off, "data-node-inactive": node != s.off && !s.usable(node),
 		"data-node-full": s.usable(node) && !s.takes(node, v),
 	}

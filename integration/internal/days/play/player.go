@@ -54,6 +54,7 @@ type Player struct {
 	quotas    map[string]int    // the replicas that each team may have; 0: any number
 	unplugged map[string]bool   // the volumes whose disk was away
 	split     map[string]bool   // the volumes whose name several writers have shared
+	removed   map[string]bool   // the nodes with data that have been removed; a new one may have the name
 	forsaken  map[string]bool   // the volumes whose writer went on without its data; nothing is promised of them
 	reported  map[string]bool   // the violations that last, and were returned before
 }
@@ -67,6 +68,7 @@ func New(ctx context.Context, start Start) (*Player, error) {
 	p := &Player{
 		Expected: func(Violation) bool { return false }, Logf: func(string, ...any) {}, world: w,
 		done: map[string]bool{}, tags: map[string]string{}, builds: map[string]string{}, grants: map[string]bool{},
+		removed:   map[string]bool{},
 		unplugged: map[string]bool{}, split: map[string]bool{}, forsaken: map[string]bool{}, reported: map[string]bool{},
 		quotas: map[string]int{}, servers: map[uint16]bool{},
 	}

@@ -34,7 +34,9 @@ func (t *turn) checkTeams() {
 	if t.User == "" {
 		return
 	}
-	if t.trespasses() && t.result.Code == 0 && t.action != "stack rm" { // which succeeds for a stack that doesn't exist
+	// A removal succeeds for a stack that doesn't exist. Only a node that runs can refuse its tasks' output.
+	unasked := t.action == "stack rm" || t.action == "svc logs" && t.result.Stdout == "" && t.now.off != ""
+	if t.trespasses() && t.result.Code == 0 && !unasked {
 		t.report("6/not-refused", t.User, nil, "%s", t.Step)
 	}
 	for _, name := range t.changed() {
