@@ -3,6 +3,7 @@ package paths
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -111,6 +112,21 @@ func mtuFindings(self string, devs []string, peers []mtuPeer) []doctor.Finding {
 		fmt.Sprintf("raise the MTU of the switches and tunnels between the nodes, or run '%s' on each node", strings.Join(lower, "; ")))
 	f.Cause = why
 	return []doctor.Finding{f}
+}
+
+// deviceMTU returns the MTU of the device that has an address, or 0.
+func deviceMTU(addr netip.Addr) int {
+	devices, _ := net.Interfaces() // without them, the MTU is unknown
+	for _, d := range devices {
+		addrs, _ := d.Addrs()
+		if slices.ContainsFunc(addrs, func(a net.Addr) bool {
+			p, err := netip.ParsePrefix(a.String())
+			return err == nil && p.Addr() == addr
+		}) {
+			return d.MTU
+		}
+	}
+	return 0
 }
 
 // tryMTU sends long packets to the nodes that ask selects. It returns those that it tried.

@@ -1,6 +1,7 @@
 package paths
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -123,6 +124,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { w.watchCards(ctx) })
+	guess := deviceMTU(w.cfg.Self().Addr)
 	var tried, hurried, serve time.Time
 	serving := false
 	timer := time.NewTimer(0)
@@ -136,7 +138,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			tried, hurried = time.Time{}, time.Now()
 			w.paths.hurry(hurried)
 		}
-		w.tellPath()
+		w.tellPath(guess)
 		changed := false
 		if conn != nil {
 			err := conn.Check()
@@ -191,11 +193,12 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
-// tellPath tells the other nodes of this node's end of the data path.
-func (w *Watcher) tellPath() {
+// tellPath tells the other nodes of this node's end of the data path. It tells a guess of the MTU until the overlay
+// has read the real one: TCP's segments are limited by it, and a connection that begins without that limit hangs.
+func (w *Watcher) tellPath(guess int) {
 	mtu := 0
 	if w.cfg.UnderlayMTU != nil {
-		mtu = w.cfg.UnderlayMTU()
+		mtu = cmp.Or(w.cfg.UnderlayMTU(), guess)
 	}
 	w.cfg.Announce(mtu, w.answersProbes())
 }
