@@ -235,7 +235,7 @@ func TestExportThaws(t *testing.T) {
 	s.fails("node1", "no room for a temporary copy", "shoal volume export -o %s/x.tar data", t.TempDir())
 	clean("a full disk")
 	other := t.TempDir()
-	s.ok("node1", "shoal volume export --temp-dir %s data > /dev/null", other)
+	s.ok("node1", "shoal volume export --temp-dir %s -o %s/x.tar data", other, t.TempDir())
 	if left, _ := os.ReadDir(other); len(left) > 0 {
 		t.Errorf("the export has left %v", left)
 	}

@@ -184,6 +184,8 @@ func TestVolumesOfAnEarlierVersion(t *testing.T) {
 	s.restart("node1")
 	s.says("shoal doctor", "service db was created by an earlier version", "shoal svc update --on-missing-volume wait db")
 	s.ok("node1", "shoal svc update --on-missing-volume wait db")
+	s.says("shoal doctor", "service db keeps the rules", "shoal upgrade adopt db")
+	s.ok("node1", "shoal upgrade adopt db")
 	s.says("shoal doctor", "every replica has its data")
 	if now := s.runsOnce("db"); now.ID != first.ID {
 		t.Errorf("the replica was replaced by %s", now.Name)
