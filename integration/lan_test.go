@@ -357,7 +357,7 @@ func TestLANOfASwarm(t *testing.T) {
 	if ours == theirs || ours == "172.30.0.193" {
 		t.Errorf("the replica has %s, and that of the swarm %s", ours, theirs)
 	}
-	s.answers(task{ID: "hello"}, s.outsideNetns(), 5*time.Second, ours, theirs, "172.30.0.1:8080")
+	s.answers(task{ID: "hello"}, s.outsideNetns(), 5*time.Second, ours+":80", theirs+":80", "172.30.0.1:8080")
 
 	t.Log("a container owns its network, as Pi-hole does")
 	d := s.dockerCLI("node1")
@@ -367,11 +367,11 @@ func TestLANOfASwarm(t *testing.T) {
 	s.must(s.KillAgent("node1"))
 	s.startAgent("node1")
 	s.awaitHealthy()
-	s.answers(task{ID: "hello"}, s.outsideNetns(), time.Second, "172.30.0.53", "172.30.0.54")
-	s.answers(task{ID: "hello"}, s.node("node1"), time.Second, "172.30.0.53")
+	s.answers(task{ID: "hello"}, s.outsideNetns(), time.Second, "172.30.0.53:80", "172.30.0.54:80")
+	s.answers(task{ID: "hello"}, s.node("node1"), time.Second, "172.30.0.53:80")
 	if known := s.ip(s.outsideNetns(), "neigh show 172.30.0.53"); !strings.Contains(known, "02:00:00:00:00:53") {
 		t.Errorf("the router knows %s", known)
 	}
 	d.must("restart -t 0 hole")
-	s.answers(task{ID: "hello"}, s.outsideNetns(), time.Second, "172.30.0.53")
+	s.answers(task{ID: "hello"}, s.outsideNetns(), time.Second, "172.30.0.53:80")
 }
