@@ -161,7 +161,9 @@ func (g *Gossip) memberUp(n *memberlist.Node, join bool) {
 	m.up, m.holding, m.orphaned, m.away = true, false, false, false
 	if join {
 		// Only the node itself can come back from having left.
-		m.left, m.fails, m.suspect, m.answers, m.since = false, 0, false, false, time.Now()
+		m.left, m.fails, m.suspect, m.since = false, 0, false, time.Now()
+		// A node that refutes an accusation has not been away, so its last answer still counts.
+		m.answers = before.answers && before.holding && before.addr == addr
 		for i := range m.echoes {
 			m.echoes[i].missed = true // their silence is over
 		}

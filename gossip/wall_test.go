@@ -306,7 +306,7 @@ func testFalseAccusationsDoNotMatter(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	t.Logf("%d of 600 looks found it not alive", worst)
-	if worst > 60 {
+	if worst > 10 {
 		t.Errorf("%d of some 600 looks found the accused not alive", worst)
 	}
 	c.unassign(9)
