@@ -23,7 +23,7 @@ import (
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/backends"
-	"github.com/shoalnet/shoal/internal/defaults"
+	"github.com/shoalnet/shoal/internal/base/defaults"
 	"github.com/shoalnet/shoal/internal/lan"
 	"github.com/shoalnet/shoal/internal/mesh"
 	"github.com/shoalnet/shoal/internal/multicast"

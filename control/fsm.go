@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/eventlog"
+	"github.com/shoalnet/shoal/internal/base/eventlog"
 )
 
 // fsm is raft's view of the state. Readers take the lock for reading.

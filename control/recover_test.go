@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/spec"
 )
 

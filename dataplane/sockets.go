@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/fastpath"
-	"github.com/shoalnet/shoal/internal/sorted"
+	"github.com/shoalnet/shoal/internal/base/sorted"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/sorted"
+	"github.com/shoalnet/shoal/internal/base/sorted"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )

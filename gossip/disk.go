@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/base/durable"
 )
 
 // What has to outlive the process: DataDir/gossip/epoch, a decimal number, and

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/durable"
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/durable"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 // What the other nodes said last is kept in DataDir/gossip/records.json. Agents of two

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	driver "github.com/shoalnet/shoal/docker/engine"
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/testkit/calm"
 	"github.com/shoalnet/shoal/lab"
 )

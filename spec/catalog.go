@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/sorted"
+	"github.com/shoalnet/shoal/internal/base/sorted"
 )
 
 // Catalog is a set of services that never changes. A later Catalog shares the services that have stayed the same, so

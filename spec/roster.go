@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/shoalnet/shoal/internal/sorted"
+	"github.com/shoalnet/shoal/internal/base/sorted"
 )
 
 // Roster is to endpoints what a [Catalog] is to services. An endpoint is known by its task, network and node. A nil

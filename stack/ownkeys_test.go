@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/internal/ownnames"
+	"github.com/shoalnet/shoal/internal/base/ownnames"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/peer"
 )
 

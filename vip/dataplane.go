@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/sorted"
 	"github.com/shoalnet/shoal/internal/reserved"
-	"github.com/shoalnet/shoal/internal/sorted"
 	"github.com/shoalnet/shoal/reconcile"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/docker/internal/containers"
-	"github.com/shoalnet/shoal/internal/msgio"
+	"github.com/shoalnet/shoal/internal/base/msgio"
 )
 
 func (s *Server) containerPause(w http.ResponseWriter, r *http.Request) error {

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/shoalnet/shoal/internal/ownnames"
+	"github.com/shoalnet/shoal/internal/base/ownnames"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"github.com/shoalnet/shoal/fastpath"
+	"github.com/shoalnet/shoal/internal/base/sorted"
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/sorted"
 	"github.com/shoalnet/shoal/reconcile"
 )
 

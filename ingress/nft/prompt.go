@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/nft"
-	"github.com/shoalnet/shoal/internal/sleep"
 )
 
 // promptPauses are the waits before the rounds of prompts. The first round may come before the clients have heard

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/textfile"
+	"github.com/shoalnet/shoal/internal/base/textfile"
 	"github.com/shoalnet/shoal/spec"
 )
 

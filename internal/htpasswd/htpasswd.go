@@ -14,7 +14,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 	hashes "github.com/tg123/go-htpasswd"
 
-	"github.com/shoalnet/shoal/internal/textfile"
+	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
 // Limits of the work for one password, which all routes share.

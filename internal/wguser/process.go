@@ -16,12 +16,12 @@ import (
 	"golang.zx2c4.com/wireguard/device"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/base/trim"
 	"github.com/shoalnet/shoal/internal/fdmsg"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/reserved"
 	"github.com/shoalnet/shoal/internal/sidecar"
-	"github.com/shoalnet/shoal/internal/sleep"
-	"github.com/shoalnet/shoal/internal/trim"
 )
 
 // Dispatch runs the process of a device if the arguments name it.

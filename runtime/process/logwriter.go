@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/runtime/process/internal/logsend"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -23,7 +23,7 @@ import (
 
 	"github.com/creack/pty"
 
-	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/internal/fdmsg"
 	"github.com/shoalnet/shoal/internal/fstab"
 	"github.com/shoalnet/shoal/internal/nl"

@@ -18,8 +18,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/internal/cause"
-	"github.com/shoalnet/shoal/internal/durable"
 	"github.com/shoalnet/shoal/runtime/volume/internal/plugin"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/treesync"
 	"github.com/shoalnet/shoal/runtime/volume"
 )

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 
 	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/spec"
 )
 

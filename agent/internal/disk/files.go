@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 // Files remembers which of the agent's files the disk refuses, so that each refusal is

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -8,7 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/internal/access"
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
 

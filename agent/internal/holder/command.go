@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
 

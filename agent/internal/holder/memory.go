@@ -7,7 +7,7 @@ import (
 	"maps"
 	"os"
 
-	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/internal/election"
 )
 

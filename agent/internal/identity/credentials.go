@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

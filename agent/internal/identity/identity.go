@@ -9,7 +9,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/checksum"
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/base/durable"
 )
 
 // Identity is what a node must not forget: who it is and in which cluster. It

@@ -12,7 +12,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/checksum"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/msgio"
+	"github.com/shoalnet/shoal/internal/base/msgio"
 	"github.com/shoalnet/shoal/runtime"
 )
 

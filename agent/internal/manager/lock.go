@@ -11,7 +11,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 // TakeLock makes a lock for the store that this node is about to have as a

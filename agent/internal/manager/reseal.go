@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 const (

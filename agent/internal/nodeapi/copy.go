@@ -12,8 +12,8 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/msgio"
 	"github.com/shoalnet/shoal/internal/cause"
-	"github.com/shoalnet/shoal/internal/msgio"
 	"github.com/shoalnet/shoal/runtime"
 )
 

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/durable"
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/durable"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
 

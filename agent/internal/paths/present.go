@@ -13,7 +13,7 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 // echoAfter is how long present waits for a connection before it asks for an echo. The socket for

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/libdns/libdns"
 	"github.com/miekg/dns"
 
-	"github.com/shoalnet/shoal/internal/textfile"
+	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
 // updater sends signed updates to a name server (RFC 2136, RFC 8945).

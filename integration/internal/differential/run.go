@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 // restTime bounds the wait for a container to come to rest.

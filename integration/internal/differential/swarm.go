@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 // A moment is a change of a service or its node, and the states that its tasks then stay in for a while.

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 )

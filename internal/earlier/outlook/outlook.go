@@ -11,8 +11,8 @@ import (
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/advice"
+	"github.com/shoalnet/shoal/internal/base/ownnames"
 	"github.com/shoalnet/shoal/internal/earlier"
-	"github.com/shoalnet/shoal/internal/ownnames"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -15,10 +15,10 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/mesh"
 	"github.com/shoalnet/shoal/internal/mesh/udp"
 	"github.com/shoalnet/shoal/internal/reserved"
-	"github.com/shoalnet/shoal/internal/sleep"
 )
 
 const (

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/trim"
 	"github.com/shoalnet/shoal/internal/fdmsg"
 	"github.com/shoalnet/shoal/internal/mesh"
 	"github.com/shoalnet/shoal/internal/sidecar"
-	"github.com/shoalnet/shoal/internal/trim"
 )
 
 // Dispatch runs the mesh's process if the arguments name it.

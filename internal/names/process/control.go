@@ -12,9 +12,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/fdmsg"
 	"github.com/shoalnet/shoal/internal/names"
-	"github.com/shoalnet/shoal/internal/sleep"
 )
 
 const (

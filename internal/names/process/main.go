@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/internal/base/trim"
 	"github.com/shoalnet/shoal/internal/names"
 	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/internal/sidecar"
-	"github.com/shoalnet/shoal/internal/trim"
 )
 
 // finishTime is how long a retired process waits for resolvers. No forwarded query takes longer.

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/proc"
-	"github.com/shoalnet/shoal/internal/sleep"
 )
 
 // Limit is the share of one core that a calm agent stays below.

@@ -41,7 +41,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/testkit/chaos/workload"
 	"github.com/shoalnet/shoal/lab"
 )

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/sleep"
 )
 
 // This file sends datagrams between the clients of all nodes, and measures their pauses.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 // An obstacle is a mistake that Shoal can't repair. It is put into a quiet cluster, where

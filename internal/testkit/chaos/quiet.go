@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/sleep"
 )
 
 // checkQuiet makes the checks of a quiet point.

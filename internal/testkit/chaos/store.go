@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 // until tries again until it is done, or the time is up.

@@ -17,12 +17,12 @@ const (
 var portable = []string{
 	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
 	"./internal/waytext",
-	"./internal/defaults", "./internal/distance", "./internal/durable", "./internal/findings", "./internal/imagecheck", "./internal/msgio", "./internal/registryauth",
-	"./internal/reserved", "./internal/sleep", "./internal/textfile", "./internal/certpem", "./internal/access",
+	"./internal/base/defaults", "./internal/distance", "./internal/base/durable", "./internal/findings", "./internal/imagecheck", "./internal/base/msgio", "./internal/registryauth",
+	"./internal/reserved", "./internal/base/sleep", "./internal/base/textfile", "./internal/certpem", "./internal/access",
 	"./internal/advice", "./internal/earlier/...",
-	"./internal/machine", "./internal/sorted", "./internal/cause/...", "./internal/problems", "./internal/prose",
-	"./control/...", "./ipam", "./internal/eventlog", // for snapshots
-	"./internal/routing", "./internal/calls", "./internal/ownnames", "./internal/volumehome",
+	"./internal/machine", "./internal/base/sorted", "./internal/cause/...", "./internal/problems", "./internal/prose",
+	"./control/...", "./ipam", "./internal/base/eventlog", // for snapshots
+	"./internal/routing", "./internal/calls", "./internal/base/ownnames", "./internal/volumehome",
 	"./internal/routeopt", "./internal/traefik", "./internal/htpasswd",
 	"./internal/multicast", "./reconcile/...", // for trace
 	"./internal/backends", // for the managers

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/sleep"
 )
 
 // floaters are the addresses that node3 holds. Those with an interval, in seconds, are keepalived's.

@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	meshprocess "github.com/shoalnet/shoal/internal/mesh/process"
-	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/lab"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	meshprocess "github.com/shoalnet/shoal/internal/mesh/process"
-	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/mesh"
-	"github.com/shoalnet/shoal/internal/sleep"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalnet/shoal/internal/textfile"
+	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
 // source is a stack file as it was read, with the places of its keys.

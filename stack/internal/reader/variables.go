@@ -10,7 +10,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 
-	"github.com/shoalnet/shoal/internal/textfile"
+	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
 // variables are those that a file can use.

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/sorted"
 	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/sorted"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/vip"
 )

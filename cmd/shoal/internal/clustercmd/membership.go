@@ -13,7 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
-	"github.com/shoalnet/shoal/internal/defaults"
+	"github.com/shoalnet/shoal/internal/base/defaults"
 )
 
 func initCmd(c *cli.Env, ownAddr func(netip.Addr) bool) *cobra.Command {

@@ -16,7 +16,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
 	"github.com/shoalnet/shoal/internal/advice"
-	"github.com/shoalnet/shoal/internal/textfile"
+	"github.com/shoalnet/shoal/internal/base/textfile"
 	"github.com/shoalnet/shoal/peer"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/shoalnet/shoal/internal/textfile"
+	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
 // ReadText returns the text of a file that a person wrote, which is UTF-8, or UTF-16 with a

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/internal/textfile"
+	"github.com/shoalnet/shoal/internal/base/textfile"
 	"github.com/shoalnet/shoal/internal/traefik"
 	"github.com/shoalnet/shoal/stack"
 )

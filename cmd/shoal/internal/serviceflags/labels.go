@@ -7,7 +7,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
-	"github.com/shoalnet/shoal/internal/ownnames"
+	"github.com/shoalnet/shoal/internal/base/ownnames"
 	"github.com/shoalnet/shoal/spec"
 )
 

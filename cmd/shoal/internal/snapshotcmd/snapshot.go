@@ -17,7 +17,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/clustercmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/localfile"
 	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/internal/durable"
+	"github.com/shoalnet/shoal/internal/base/durable"
 )
 
 // New returns the command 'snapshot'.

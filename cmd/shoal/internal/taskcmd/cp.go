@@ -20,7 +20,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/localfile"
-	"github.com/shoalnet/shoal/internal/msgio"
+	"github.com/shoalnet/shoal/internal/base/msgio"
 	"github.com/shoalnet/shoal/peer"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/moment"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 // eventFilters are the keys of events' --filter, with what an event has of each.

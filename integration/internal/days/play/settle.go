@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/integration/internal/world"
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 // Violation is a broken promise.

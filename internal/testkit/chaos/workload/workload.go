@@ -16,7 +16,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/sleep"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/testkit/chaos/history"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
 	"github.com/shoalnet/shoal/docker/engine"
-	"github.com/shoalnet/shoal/internal/quiet"
+	"github.com/shoalnet/shoal/internal/base/quiet"
 	"github.com/shoalnet/shoal/overlay/vxlan"
 	"github.com/shoalnet/shoal/runtime/container"
 	"github.com/shoalnet/shoal/runtime/ulimit"
