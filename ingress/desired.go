@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/base/sorted"
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/fwrule"
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/fwrule"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
 // BeforeAdvice stands between the cause and what to do, in a text about a firewall.

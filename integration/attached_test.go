@@ -15,7 +15,7 @@ import (
 
 	types100 "github.com/containernetworking/cni/pkg/types/100"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // container is a network namespace that is not Shoal's, as a container runtime makes one.

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/lab"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"

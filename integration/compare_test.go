@@ -18,7 +18,7 @@ import (
 	"github.com/safchain/ethtool"
 
 	"github.com/shoalnet/shoal/fastpath/tc"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/lab"
 )
 

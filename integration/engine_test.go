@@ -16,7 +16,7 @@ import (
 	"time"
 
 	driver "github.com/shoalnet/shoal/docker/engine"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -26,7 +26,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/nl/nltest"
+	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 	"github.com/shoalnet/shoal/internal/testkit/leftover"
 	"github.com/shoalnet/shoal/lab"
 )

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // outside serves HTTP at a port of 172.30.0.254, the underlay's outside. It

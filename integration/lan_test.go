@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/integration/internal/differential"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/testkit/packets"
 	"github.com/shoalnet/shoal/lab"
 )

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	meshprocess "github.com/shoalnet/shoal/internal/mesh/process"
-	"github.com/shoalnet/shoal/internal/nl"
 	"github.com/shoalnet/shoal/lab"
 )
 

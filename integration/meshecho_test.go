@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // echoConn is a connection from a task's namespace to the echo port of a service. It needs no agent.

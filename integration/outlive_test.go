@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/kernel/proc"
 	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 	"github.com/shoalnet/shoal/lab"
 	"github.com/shoalnet/shoal/runtime/volume"

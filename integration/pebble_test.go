@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/certpem/certpemtest"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // pebbleFront is where the lab's nodes reach the CA.

@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	pb "google.golang.org/grpc/interop/grpc_testing"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/proxy/process"
 	"github.com/shoalnet/shoal/internal/proxy/proxytest"
 	"github.com/shoalnet/shoal/lab"

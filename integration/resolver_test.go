@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/dns/dnstest"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // TestInternalNames: the first resolver knows internal names and is slow, the second

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // testBalancingInSockets: a task's connections have their replica from the start. They outlast their

@@ -12,7 +12,7 @@ import (
 	"github.com/cilium/ebpf/link"
 
 	"github.com/shoalnet/shoal/fastpath/tc"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/kernel/proc"
 )
 
 // A lab has a containerd of its own where that is installed, for all nodes, each

@@ -35,8 +35,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/durable"
-	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/kernel/proc"
 	"github.com/shoalnet/shoal/runtime/cgroup"
 )
 

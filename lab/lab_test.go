@@ -19,8 +19,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/shoalnet/shoal/internal/delayline"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/delayline"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 func TestMain(m *testing.M) {

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/delayline"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/delayline"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 func must(t *testing.T, err error) {

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/delayline"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/delayline"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // farBridge joins a router's uplink to the far end of its delay line.

@@ -3,7 +3,7 @@ package overlay
 import (
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
 // Router6 is what the ways out of networks with IPv6 need of the host's namespace beyond

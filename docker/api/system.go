@@ -21,7 +21,7 @@ import (
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/machine"
+	"github.com/shoalnet/shoal/internal/kernel/machine"
 	"github.com/shoalnet/shoal/internal/registryauth"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/safchain/ethtool"
 
 	"github.com/shoalnet/shoal/fastpath"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/reconcile"
 )
 

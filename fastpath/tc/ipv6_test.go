@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 const addrA6, addrSpy6, addrB6, addrVIP6 = "fd77::2", "fd77::3", "fd77::4", "fd77:1:2:3::100"

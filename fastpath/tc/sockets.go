@@ -17,7 +17,7 @@ import (
 
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/internal/base/sorted"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/reconcile"
 )
 

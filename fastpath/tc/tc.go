@@ -19,8 +19,8 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/shoalnet/shoal/fastpath"
-	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/reconcile"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/shoalnet/shoal/ingress"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )

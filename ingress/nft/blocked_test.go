@@ -2,7 +2,7 @@ package nft
 
 import (
 	"context"
-	"github.com/shoalnet/shoal/internal/nl/nltest"
+	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 	"os"
 	"os/exec"
 	"path/filepath"

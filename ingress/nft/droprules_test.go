@@ -3,7 +3,7 @@ package nft
 import (
 	"context"
 	"fmt"
-	"github.com/shoalnet/shoal/internal/nl/nltest"
+	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 	"net/netip"
 	"os"
 	"os/exec"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/nl/nltest"
+	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 )
 
 // TestEnds: a replica on another node gets the packets that can't start a connection: a client's FIN,

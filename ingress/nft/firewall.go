@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/ingress"
-	"github.com/shoalnet/shoal/internal/fwrule"
-	"github.com/shoalnet/shoal/internal/nft"
+	"github.com/shoalnet/shoal/internal/kernel/fwrule"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
 )
 
 // firewall is a table of another program, from nftables or from the legacy iptables.

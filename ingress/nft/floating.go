@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/ingress"
-	"github.com/shoalnet/shoal/internal/nft"
-	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
 // floatingElems returns the elements that a Floating has, and those that it must not have.

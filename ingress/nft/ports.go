@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/ingress"
-	"github.com/shoalnet/shoal/internal/nft"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // Some sets have an element for each published port. They aren't read whole for a change: only the elements that

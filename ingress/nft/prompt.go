@@ -13,7 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
 )
 
 // promptPauses are the waits before the rounds of prompts. The first round may come before the clients have heard

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/ingress"
-	"github.com/shoalnet/shoal/internal/nft/nfttest"
+	"github.com/shoalnet/shoal/internal/kernel/nft/nfttest"
 )
 
 // TestMissing: a kernel without IPv6 is one without anything of ours for it.

@@ -7,7 +7,7 @@ import (
 	"github.com/google/nftables"
 
 	"github.com/shoalnet/shoal/ingress"
-	"github.com/shoalnet/shoal/internal/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
 )
 
 // fam is a family's part of the data path: whether it is IPv6. Each has tables of its own, of

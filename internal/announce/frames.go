@@ -11,7 +11,7 @@ import (
 	"github.com/mdlayher/ndp"
 	"golang.org/x/net/ipv6"
 
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
 // EtherTypes of the frames that a Link carries, besides reserved.EtherElection.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -4,9 +4,9 @@ import (
 	"net/netip"
 	"strconv"
 
-	"github.com/shoalnet/shoal/internal/fwrule"
-	"github.com/shoalnet/shoal/internal/nft"
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/fwrule"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
 // acceptHint says how to let a packet pass another program's firewall. The rule that drops it

@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"github.com/shoalnet/shoal/internal/findings"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 var _ findings.Counter = Walker{}

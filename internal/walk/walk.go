@@ -1,6 +1,6 @@
 // Package walk finds out what a node's kernel would do with a packet, without sending one.
 //
-// It reads what the kernel has: nftables rules, which internal/nft evaluates, and devices,
+// It reads what the kernel has: nftables rules, which internal/kernel/nft evaluates, and devices,
 // addresses, neighbours and forwarding entries. Routes it asks the kernel for, as it would
 // look them up for such a packet. So a state that is wrong shows, whatever the agent
 // wants it to be.
@@ -25,9 +25,9 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/cause"
-	"github.com/shoalnet/shoal/internal/nft"
-	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )

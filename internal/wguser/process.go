@@ -18,10 +18,10 @@ import (
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/base/trim"
-	"github.com/shoalnet/shoal/internal/fdmsg"
-	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/reserved"
-	"github.com/shoalnet/shoal/internal/sidecar"
+	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/sidecar"
 )
 
 // Dispatch runs the process of a device if the arguments name it.

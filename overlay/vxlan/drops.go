@@ -11,9 +11,9 @@ import (
 
 	"github.com/google/nftables"
 
-	"github.com/shoalnet/shoal/internal/nft"
-	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/overlay"
 )
 

@@ -3,7 +3,7 @@ package vxlan
 import (
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/overlay"
 )
 

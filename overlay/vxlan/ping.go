@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/spec"
 )
 

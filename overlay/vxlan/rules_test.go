@@ -3,7 +3,7 @@ package vxlan
 import (
 	"testing"
 
-	"github.com/shoalnet/shoal/internal/nft/nfttest"
+	"github.com/shoalnet/shoal/internal/kernel/nft/nfttest"
 	"github.com/shoalnet/shoal/overlay"
 )
 

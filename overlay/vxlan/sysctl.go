@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/overlay"
 )
 

@@ -28,7 +28,7 @@
 // little for what is there.
 //
 // Of nftables rules the comments are compared, which have a digest of what the rules do: see
-// internal/nft.
+// internal/kernel/nft.
 //
 // Sockets are opened anew for each reading, since a namespace may have been deleted
 // and made again under its name, and a socket keeps the old one alive. Those that
@@ -48,7 +48,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/reconcile"
 )

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/nft"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/policy"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/nft"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/policy"
 )
 

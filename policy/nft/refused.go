@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/nftables"
 
-	"github.com/shoalnet/shoal/internal/nft"
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
 // Refusal is what was refused of one client to one port of one server in the last hour.

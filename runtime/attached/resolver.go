@@ -3,7 +3,7 @@ package attached
 import (
 	"net/netip"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // OwnerResolver implements runtime.Attacher. Docker's name server has a UDP port that the kernel

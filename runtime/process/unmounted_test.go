@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/fstab"
+	"github.com/shoalnet/shoal/internal/kernel/fstab"
 )
 
 // A host task can't write to the mount point of a missing share, and gets the share once it is mounted.

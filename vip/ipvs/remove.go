@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/ipvs"
 
-	"github.com/shoalnet/shoal/internal/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
 	"github.com/shoalnet/shoal/vip"
 	"github.com/shoalnet/shoal/vip/internal/kern"
 )

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/shoalnet/shoal/internal/nft/nfttest"
+	"github.com/shoalnet/shoal/internal/kernel/nft/nfttest"
 	"github.com/shoalnet/shoal/vip"
 	"github.com/shoalnet/shoal/vip/internal/kern"
 )

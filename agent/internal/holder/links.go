@@ -9,7 +9,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/announce"
 	"github.com/shoalnet/shoal/internal/election"
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
 // link is a device on which addresses are announced. A frame that can't be sent counts as lost.

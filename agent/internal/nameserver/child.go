@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/fdmsg"
+	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 	"github.com/shoalnet/shoal/internal/names"
 )
 

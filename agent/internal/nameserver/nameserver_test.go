@@ -19,7 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalnet/shoal/agent/internal/metrics"
-	"github.com/shoalnet/shoal/internal/fdmsg"
+	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 	"github.com/shoalnet/shoal/internal/names"
 	"github.com/shoalnet/shoal/internal/names/process"
 	"github.com/shoalnet/shoal/reconcile"

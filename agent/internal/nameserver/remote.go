@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/shoalnet/shoal/dataplane"
-	"github.com/shoalnet/shoal/internal/fdmsg"
+	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 	"github.com/shoalnet/shoal/internal/names"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"

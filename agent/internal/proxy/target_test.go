@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/fdmsg"
+	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 	"github.com/shoalnet/shoal/internal/proxy/slots"
 	"github.com/shoalnet/shoal/internal/proxy/wire"
 	"github.com/shoalnet/shoal/internal/testkit/goldentest"

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/machine"
+	"github.com/shoalnet/shoal/internal/kernel/machine"
 )
 
 // NodeMemory returns the memory of this machine, in bytes: sysinfo(2).

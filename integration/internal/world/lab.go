@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/testkit/leftover"
 	"github.com/shoalnet/shoal/lab"
 )

@@ -16,8 +16,8 @@ import (
 
 	"github.com/shoalnet/shoal/internal/announce"
 	frames "github.com/shoalnet/shoal/internal/announce/host"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/lan"
-	"github.com/shoalnet/shoal/internal/nl"
 )
 
 // Kernel is the network of one agent. Create it with New.

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/fdmsg"
+	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
+	"github.com/shoalnet/shoal/internal/kernel/sidecar"
 	"github.com/shoalnet/shoal/internal/mesh"
-	"github.com/shoalnet/shoal/internal/sidecar"
 )
 
 const (

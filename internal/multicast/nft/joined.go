@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // Joined implements multicast.Kernel. Linux tells of memberships by netlink only since 6.14, so it reads /proc.

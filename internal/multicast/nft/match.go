@@ -7,7 +7,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
 )
 
 // name returns the name of a set for one IP version.

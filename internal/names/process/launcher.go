@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/sidecar"
+	"github.com/shoalnet/shoal/internal/kernel/sidecar"
 )
 
 const command = "name-server"

@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/sidecar"
 	"github.com/shoalnet/shoal/internal/proxy/server"
-	"github.com/shoalnet/shoal/internal/reserved"
-	"github.com/shoalnet/shoal/internal/sidecar"
 )
 
 // Dispatch runs the proxy if the arguments name it.

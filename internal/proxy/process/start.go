@@ -9,8 +9,8 @@ import (
 	"errors"
 	"os"
 
-	"github.com/shoalnet/shoal/internal/reserved"
-	"github.com/shoalnet/shoal/internal/sidecar"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/sidecar"
 )
 
 const command = "route-proxy"

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/fdmsg"
+	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 )
 
 // Pair returns a connection, and its other end as a file to send.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/kernel/proc"
 )
 
 // Limit is the share of one core that a calm agent stays below.

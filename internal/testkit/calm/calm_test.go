@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/kernel/proc"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 )
 

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // This file has the front door: a floating address that lasts for the whole run, routes, and canaries.

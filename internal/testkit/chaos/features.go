@@ -10,7 +10,7 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/nl"
-	"github.com/shoalnet/shoal/internal/proc"
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/kernel/proc"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
 // checkRemoval removes everything, and wants nothing to be left on any node.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // checkQuiet makes the checks of a quiet point.

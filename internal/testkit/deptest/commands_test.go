@@ -18,9 +18,9 @@ var portable = []string{
 	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
 	"./internal/waytext",
 	"./internal/base/defaults", "./internal/distance", "./internal/base/durable", "./internal/findings", "./internal/imagecheck", "./internal/base/msgio", "./internal/registryauth",
-	"./internal/reserved", "./internal/base/sleep", "./internal/base/textfile", "./internal/certpem", "./internal/access",
+	"./internal/kernel/reserved", "./internal/base/sleep", "./internal/base/textfile", "./internal/certpem", "./internal/access",
 	"./internal/advice", "./internal/earlier/...",
-	"./internal/machine", "./internal/base/sorted", "./internal/cause/...", "./internal/problems", "./internal/prose",
+	"./internal/kernel/machine", "./internal/base/sorted", "./internal/cause/...", "./internal/problems", "./internal/prose",
 	"./control/...", "./ipam", "./internal/base/eventlog", // for snapshots
 	"./internal/routing", "./internal/calls", "./internal/base/ownnames", "./internal/volumehome",
 	"./internal/routeopt", "./internal/traefik", "./internal/htpasswd",

@@ -44,7 +44,7 @@ var Rules = []Rule{
 	{From: "...", To: "./dataplane", Except: []string{"./agent/...", "./cmd/shoal/internal/linux/agentcmd", "./internal/tools/bench"},
 		Why: "the data plane joins its planes; none of them knows it"},
 	{From: "./dataplane", To: "./control/...", Why: "the agent hands over what the managers said"},
-	{From: "./dataplane", To: "./internal/nl", Why: "the data plane works on a laptop: the kernel is behind interfaces"},
+	{From: "./dataplane", To: "./internal/kernel/nl", Why: "the data plane works on a laptop: the kernel is behind interfaces"},
 	{From: "./dataplane", To: "./overlay/vxlan", Why: "only cmd/shoal picks implementations"},
 	{From: "./dataplane", To: "./vip/ipvs", Why: "only cmd/shoal picks implementations"},
 	{From: "./dataplane", To: "./vip/nft", Why: "only cmd/shoal picks implementations"},
@@ -52,7 +52,7 @@ var Rules = []Rule{
 	{From: "./dataplane", To: "./fastpath/tc", Why: "only cmd/shoal picks implementations"},
 	{From: "./dataplane", To: "./policy/nft", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./policy/nft", Why: "only cmd/shoal picks implementations"},
-	{From: "./agent/...", To: "./internal/nl", Why: "the agent works on a laptop: the kernel is behind interfaces"},
+	{From: "./agent/...", To: "./internal/kernel/nl", Why: "the agent works on a laptop: the kernel is behind interfaces"},
 	{From: "./agent/...", To: "./overlay/vxlan", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./vip/ipvs", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./vip/nft", Why: "only cmd/shoal picks implementations"},
@@ -116,7 +116,7 @@ var Rules = []Rule{
 }
 
 // kernel are the packages that speak netlink.
-var kernel = []string{"./internal/backends/nft", "./internal/multicast/nft", "./internal/proxy/slots/nft", "./lab", "./internal/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/nft/...", "./internal/walk", "./flows/conntrack", "./requests/kernel",
+var kernel = []string{"./internal/backends/nft", "./internal/multicast/nft", "./internal/proxy/slots/nft", "./lab", "./internal/kernel/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/kernel/nft/...", "./internal/walk", "./flows/conntrack", "./requests/kernel",
 	"./internal/announce/host", "./internal/lan/host", "./internal/mesh/process"}
 
 // agentShared are the packages below agent/internal that every part may import.

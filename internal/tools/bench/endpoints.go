@@ -14,7 +14,7 @@ import (
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/fastpath/tc"
 	ingressnft "github.com/shoalnet/shoal/ingress/nft"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/overlay/vxlan"
 	policynft "github.com/shoalnet/shoal/policy/nft"
 	"github.com/shoalnet/shoal/spec"

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // floaters are the addresses that node3 holds. Those with an interval, in seconds, are keepalived's.

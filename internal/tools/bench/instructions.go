@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // Columns and rows of the run that counts instructions.

@@ -22,7 +22,7 @@ import (
 
 	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/dns/dnstest"
-	"github.com/shoalnet/shoal/internal/proc"
+	"github.com/shoalnet/shoal/internal/kernel/proc"
 )
 
 // names measures name servers by a UDP socket, with the table of 10,000

@@ -39,7 +39,7 @@ var allowedSkips = []allowedSkip{
 		reason: "needs the kernel's file servers: runs in the guest"},
 	{suites: ".*", tests: "(fastpath/tc|integration) ", message: "the kernel has no host bypass", optional: true,
 		reason: "the host bypass needs a newer kernel than this one"},
-	{suites: "unit(-long)?|race", tests: "internal/nft ", message: "the kernel lacks these tables", optional: true,
+	{suites: "unit(-long)?|race", tests: "internal/kernel/nft ", message: "the kernel lacks these tables", optional: true,
 		reason: "this kernel was built without a table of iptables-legacy"},
 	{suites: "unit(-long)?|race", tests: "stack TestRecord$", message: "only with -record", optional: true,
 		reason: "it checks nothing, and writes the recorded answers anew"},

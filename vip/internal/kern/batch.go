@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/vip"
 )

@@ -5,7 +5,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
 )
 
 // Read reads our table of one family; nil if it is absent or has no chains.

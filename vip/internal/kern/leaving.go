@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/nftables"
 
-	"github.com/shoalnet/shoal/internal/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
 )
 
 // SetLeaving has the backends that take no new connections, and may have tracked ones. So the next agent knows

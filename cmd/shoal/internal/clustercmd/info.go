@@ -16,7 +16,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/docker"
-	"github.com/shoalnet/shoal/internal/machine"
+	"github.com/shoalnet/shoal/internal/kernel/machine"
 	"github.com/shoalnet/shoal/spec"
 )
 

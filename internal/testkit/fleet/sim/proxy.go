@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"github.com/shoalnet/shoal/agent"
-	"github.com/shoalnet/shoal/internal/fdmsg"
+	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 	"github.com/shoalnet/shoal/internal/proxy/slots"
 	"github.com/shoalnet/shoal/internal/proxy/wire"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/convert"
-	"github.com/shoalnet/shoal/internal/delayline"
+	"github.com/shoalnet/shoal/internal/kernel/delayline"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -8,7 +8,7 @@ import (
 	vnl "github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // Conn is an entry of conntrack. Unlike that of vishvananda/netlink, it has SCTP's ports and state.

@@ -13,8 +13,8 @@ import (
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/fwrule"
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/fwrule"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
 // Change is something that a rule did to a packet.

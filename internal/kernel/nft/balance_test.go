@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/nftables"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // TestBalancerListed: nft(8) can list the rules of every balancer.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/nftables"
 
-	"github.com/shoalnet/shoal/internal/fwrule"
+	"github.com/shoalnet/shoal/internal/kernel/fwrule"
 )
 
 // before returns the place before a chain's rule; with the handle 0, the chain's end.

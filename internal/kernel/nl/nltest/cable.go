@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // HasCards reports whether Cable uses virtio-net cards, as it does in a guest of vm/run --cables.

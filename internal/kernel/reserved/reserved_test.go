@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-const repo = "../../"
+const repo = "../../../"
 
 // TestDocs: docs/ARCHITECTURE.md has the table as it is here. With SHOAL_UPDATE=1 it is written
 // there.
@@ -33,7 +33,7 @@ func TestDocs(t *testing.T) {
 		return
 	}
 	if os.Getenv("SHOAL_UPDATE") == "" {
-		t.Fatalf("%s has another table: run 'SHOAL_UPDATE=1 go test ./internal/reserved'", page)
+		t.Fatalf("%s has another table: run 'SHOAL_UPDATE=1 go test ./internal/kernel/reserved'", page)
 	}
 	if err := os.WriteFile(page, []byte(before+begin+rest[:i]+Markdown()+rest[j:]), 0o644); err != nil {
 		t.Fatal(err)
@@ -45,7 +45,7 @@ func TestNothingElse(t *testing.T) {
 	names := []string{DevVXLAN, DevOut, DevTask, DevEgress, DevTemp, TableOverlay, TableVIP, TableIngress, TableEgress, TableMembers, TablePublish, LabelOverlay, LabelVIP}
 	numbers := []string{"Priority", "Prio", "Protocol", "Table", "Mark"}
 	files := 0
-	for _, dir := range []string{"overlay", "vip", "ingress", "dataplane", "agent", "trace", "internal/nft", "internal/nl", "internal/walk"} {
+	for _, dir := range []string{"overlay", "vip", "ingress", "dataplane", "agent", "trace", "internal/kernel/nft", "internal/kernel/nl", "internal/walk"} {
 		err := filepath.WalkDir(repo+dir, func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "test/") {
 				return err
@@ -57,10 +57,12 @@ func TestNothingElse(t *testing.T) {
 				return err
 			}
 			ast.Inspect(f, func(n ast.Node) bool {
-				fail := func(what string) { t.Errorf("%s: %s: put it into internal/reserved", set.Position(n.Pos()), what) }
+				fail := func(what string) {
+					t.Errorf("%s: %s: put it into internal/kernel/reserved", set.Position(n.Pos()), what)
+				}
 				switch n := n.(type) {
 				case *ast.SelectorExpr:
-					if x, ok := n.X.(*ast.Ident); ok && x.Name == "nftables" && (strings.HasPrefix(n.Sel.Name, "ChainPriority") || strings.HasPrefix(n.Sel.Name, "ChainHook") && dir != "internal/nft") {
+					if x, ok := n.X.(*ast.Ident); ok && x.Name == "nftables" && (strings.HasPrefix(n.Sel.Name, "ChainPriority") || strings.HasPrefix(n.Sel.Name, "ChainHook") && dir != "internal/kernel/nft") {
 						fail("nftables." + n.Sel.Name)
 					}
 				case *ast.BasicLit:

@@ -7,7 +7,7 @@ import (
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
 // Points of a device at which chains can be.

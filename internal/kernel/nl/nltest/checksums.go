@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/nl"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // RealChecksums has all devices of a namespace compute the checksums of what they send. Behind a veth pair nobody

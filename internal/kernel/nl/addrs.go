@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
 // Loopback is the index of lo in every namespace (LOOPBACK_IFINDEX in linux/net/flow.h).
