@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -33,7 +33,7 @@ import (
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/backends"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/cause/rpcerr"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

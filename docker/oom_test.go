@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/shoalnet/shoal/api"
-	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 

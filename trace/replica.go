@@ -7,10 +7,10 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/cause"
-	"github.com/shoalnet/shoal/internal/cause/causeof"
-	"github.com/shoalnet/shoal/internal/cause/oldtext"
-	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
+	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/spec"
 )

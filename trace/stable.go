@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 )
 
 // vacant explains a path that fails at a stable address whose slot has no task on a node.

@@ -12,7 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/problems"
+	"github.com/shoalnet/shoal/internal/diagnosis/problems"
 	"github.com/shoalnet/shoal/internal/testkit/slowtest"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/ui/uitest"

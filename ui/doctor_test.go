@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/problems"
+	"github.com/shoalnet/shoal/internal/diagnosis/problems"
 )
 
 // TestExaminer checks that every node has its turn at a bounded rate, also while many have findings.

@@ -11,7 +11,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/prose"
+	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 )
 
 // lastLineTail is how many lines are read to find one that isn't empty.

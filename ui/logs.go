@@ -10,7 +10,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/problems"
+	"github.com/shoalnet/shoal/internal/diagnosis/problems"
 )
 
 const (

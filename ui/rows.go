@@ -12,8 +12,8 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/problems"
-	"github.com/shoalnet/shoal/internal/prose"
+	"github.com/shoalnet/shoal/internal/diagnosis/problems"
+	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/internal/waytext"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -15,7 +15,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/problems"
+	"github.com/shoalnet/shoal/internal/diagnosis/problems"
 )
 
 // maxKernels bounds the nodes that read their load balancers for one answer. A search finds the

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/prose"
+	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -66,7 +66,9 @@ func (fs fetches) pending(t *task) bool {
 }
 
 // failed reports whether a task's node can't get its image, and the task's cause says so.
-func (fs fetches) failed(t *task) bool { return fs[t.ID].Failure != "" && t.why().Code == cause.NoImage }
+func (fs fetches) failed(t *task) bool {
+	return fs[t.ID].Failure != "" && t.why().Code == cause.NoImage
+}
 
 // awaitsImage reports whether a task has no node because the last plan had it wait for its image.
 func awaitsImage(t *task) bool {

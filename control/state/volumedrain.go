@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/advice"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 

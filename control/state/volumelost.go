@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/advice"
-	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/moby/moby/api/types/image"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/cause"
-	"github.com/shoalnet/shoal/internal/cause/causeof"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 )
 
 func (s *Server) imageRemove(w http.ResponseWriter, r *http.Request) error {

@@ -17,8 +17,8 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
-	"github.com/shoalnet/shoal/internal/cause"
-	"github.com/shoalnet/shoal/internal/cause/causeof"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 )
 
 // familiar is the name of an image as people type it.

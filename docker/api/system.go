@@ -19,8 +19,8 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
-	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/kernel/machine"
 	"github.com/shoalnet/shoal/internal/registryauth"
 	"github.com/shoalnet/shoal/spec"

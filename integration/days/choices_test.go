@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/shoalnet/shoal/integration/internal/world"
-	"github.com/shoalnet/shoal/internal/advice"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/testkit/versionstest"
 )
 

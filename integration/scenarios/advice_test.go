@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/shoalnet/shoal/internal/advice"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 )
 
 const (

@@ -36,7 +36,7 @@ import (
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/typeurl/v2"
 
-	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/kernel/fstab"
 	"github.com/shoalnet/shoal/internal/kernel/proc"
 	"github.com/shoalnet/shoal/runtime"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 )
 
 // The store remembers which volumes have a replica's data, and refuses to hand out an empty one in their place. The

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/durable"
-	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/runtime/volume/internal/plugin"
 	"github.com/shoalnet/shoal/spec"
 )

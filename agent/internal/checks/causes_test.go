@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
-	"github.com/shoalnet/shoal/internal/cause/oldtext"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
 )
 

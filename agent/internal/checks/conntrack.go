@@ -5,7 +5,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
-	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/trace"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
-	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 

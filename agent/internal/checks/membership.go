@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
-	"github.com/shoalnet/shoal/internal/advice"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/shoalnet/shoal/agent/internal/doctor"
-	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )

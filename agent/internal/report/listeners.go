@@ -5,7 +5,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/assignment"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/findings"
+	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 )
 
 // Listeners adds to reports what is wrong with where a node's programs listen.

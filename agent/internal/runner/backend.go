@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/wake"
-	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 

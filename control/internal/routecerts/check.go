@@ -12,8 +12,8 @@ import (
 
 	"github.com/shoalnet/shoal/control/internal/dnschallenge"
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/certpem"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/htpasswd"
 	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"

@@ -7,8 +7,8 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/certpem"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 

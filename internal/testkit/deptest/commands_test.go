@@ -17,10 +17,10 @@ const (
 var portable = []string{
 	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
 	"./internal/waytext",
-	"./internal/base/defaults", "./internal/distance", "./internal/base/durable", "./internal/findings", "./internal/imagecheck", "./internal/base/msgio", "./internal/registryauth",
+	"./internal/base/defaults", "./internal/distance", "./internal/base/durable", "./internal/diagnosis/findings", "./internal/imagecheck", "./internal/base/msgio", "./internal/registryauth",
 	"./internal/kernel/reserved", "./internal/base/sleep", "./internal/base/textfile", "./internal/certpem", "./internal/access",
-	"./internal/advice", "./internal/earlier/...",
-	"./internal/kernel/machine", "./internal/base/sorted", "./internal/cause/...", "./internal/problems", "./internal/prose",
+	"./internal/diagnosis/advice", "./internal/earlier/...",
+	"./internal/kernel/machine", "./internal/base/sorted", "./internal/diagnosis/cause/...", "./internal/diagnosis/problems", "./internal/diagnosis/prose",
 	"./control/...", "./ipam", "./internal/base/eventlog", // for snapshots
 	"./internal/routing", "./internal/calls", "./internal/base/ownnames", "./internal/volumehome",
 	"./internal/routeopt", "./internal/traefik", "./internal/htpasswd",

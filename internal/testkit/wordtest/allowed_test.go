@@ -33,16 +33,16 @@ var allowed = map[string]struct {
 	"overlay/vxlan/observe.go":          {5, "the alias that marks a device as Shoal's"},
 
 	// Replacements of a text that the same function has made, whatever its words are.
-	"cmd/shoal/internal/contexts/link.go": {1, "a typed error inside of another"},
-	"internal/access/hide.go":             {1, "the text of a cause inside of its message"},
-	"internal/problems/service.go":        {2, "the advice to read the logs"},
+	"cmd/shoal/internal/contexts/link.go":    {1, "a typed error inside of another"},
+	"internal/access/hide.go":                {1, "the text of a cause inside of its message"},
+	"internal/diagnosis/problems/service.go": {2, "the advice to read the logs"},
 
 	// Layout. With other words, a line is only longer or less smooth.
-	"client/converge.go":         {2, "doesn't repeat the update's state"},
-	"docker/log.go":              {1, "doesn't repeat the option"},
-	"stack/check.go":             {1, "doesn't repeat the object's name"},
-	"stack/objects.go":           {1, "doesn't repeat the service's name"},
-	"stack/plan.go":              {1, "doesn't repeat the object's name"},
-	"internal/problems/nodes.go": {1, "names the node that speaks of itself"},
-	"internal/prose/prose.go":    {2, "ends a title with the first clause"},
+	"client/converge.go":                   {2, "doesn't repeat the update's state"},
+	"docker/log.go":                        {1, "doesn't repeat the option"},
+	"stack/check.go":                       {1, "doesn't repeat the object's name"},
+	"stack/objects.go":                     {1, "doesn't repeat the service's name"},
+	"stack/plan.go":                        {1, "doesn't repeat the object's name"},
+	"internal/diagnosis/problems/nodes.go": {1, "names the node that speaks of itself"},
+	"internal/diagnosis/prose/prose.go":    {2, "ends a title with the first clause"},
 }

@@ -15,8 +15,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
-	"github.com/shoalnet/shoal/internal/advice"
 	"github.com/shoalnet/shoal/internal/base/textfile"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/peer"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
-	"github.com/shoalnet/shoal/internal/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
