@@ -12,8 +12,6 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/gate"
 	"github.com/shoalnet/shoal/agent/internal/holder"
-	"github.com/shoalnet/shoal/agent/internal/identity"
-	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
@@ -27,6 +25,8 @@ import (
 	"github.com/shoalnet/shoal/internal/lan"
 	"github.com/shoalnet/shoal/internal/mesh"
 	"github.com/shoalnet/shoal/internal/multicast"
+	"github.com/shoalnet/shoal/internal/node/identity"
+	"github.com/shoalnet/shoal/internal/node/listen"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/policy"

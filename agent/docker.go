@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/shoalnet/shoal/agent/internal/gate"
-	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/internal/node/listen"
 )
 
 // DockerServers make servers of Docker's API.

@@ -6,12 +6,12 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/checks"
 	"github.com/shoalnet/shoal/agent/internal/disk"
-	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/writers"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 )
 
 // machineChecks returns the checks that run on every node, in a cluster or not.

@@ -12,15 +12,15 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/apierr"
-	"github.com/shoalnet/shoal/agent/internal/cache"
 	"github.com/shoalnet/shoal/agent/internal/certs"
 	"github.com/shoalnet/shoal/agent/internal/claims"
-	"github.com/shoalnet/shoal/agent/internal/identity"
-	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/node/apierr"
+	"github.com/shoalnet/shoal/internal/node/cache"
+	"github.com/shoalnet/shoal/internal/node/identity"
+	"github.com/shoalnet/shoal/internal/node/listen"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

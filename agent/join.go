@@ -11,17 +11,17 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/apierr"
-	"github.com/shoalnet/shoal/agent/internal/assignment"
-	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/agent/internal/joining"
-	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/agent/internal/solo"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
+	"github.com/shoalnet/shoal/internal/node/apierr"
+	"github.com/shoalnet/shoal/internal/node/assignment"
+	"github.com/shoalnet/shoal/internal/node/identity"
+	"github.com/shoalnet/shoal/internal/node/listen"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

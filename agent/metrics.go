@@ -2,7 +2,7 @@ package agent
 
 import (
 	"github.com/shoalnet/shoal/agent/internal/disk"
-	"github.com/shoalnet/shoal/agent/internal/metrics"
+	"github.com/shoalnet/shoal/internal/node/metrics"
 )
 
 var (

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/shoalnet/shoal/agent/internal/address"
-	"github.com/shoalnet/shoal/agent/internal/doctor"
-	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/internal/node/doctor"
+	"github.com/shoalnet/shoal/internal/node/identity"
 )
 
 // checkOutside says why the node doesn't work in a cluster.

@@ -8,13 +8,13 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/apierr"
-	"github.com/shoalnet/shoal/agent/internal/assignment"
-	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/node/apierr"
+	"github.com/shoalnet/shoal/internal/node/assignment"
+	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -4,12 +4,12 @@ import (
 	"context"
 	"slices"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/agent/internal/canarycount"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/report"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
+	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/reconcile"
 )
 

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/agent/internal/identity"
-	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/internal/node/identity"
+	"github.com/shoalnet/shoal/internal/node/listen"
 	"github.com/shoalnet/shoal/internal/testkit/porttest"
 )
 

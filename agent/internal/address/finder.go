@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
-	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/node/assignment"
+	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

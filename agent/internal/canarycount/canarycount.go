@@ -5,8 +5,8 @@ package canarycount
 import (
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/requests"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -7,11 +7,11 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 )
 
 // DataPath reports which data path the virtual IPs use, and why.

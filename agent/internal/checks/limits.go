@@ -3,7 +3,7 @@ package checks
 import (
 	"context"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/runtime/cgroup"
 )
 

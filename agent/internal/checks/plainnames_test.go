@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 )
 
 func TestPlainNames(t *testing.T) {

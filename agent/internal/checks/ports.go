@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 )
 
 // Services checks that the services have their replicas.

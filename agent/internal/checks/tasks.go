@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
-	"github.com/shoalnet/shoal/agent/internal/doctortest"
+	"github.com/shoalnet/shoal/internal/node/doctor"
+	"github.com/shoalnet/shoal/internal/node/doctortest"
 	"github.com/shoalnet/shoal/runtime/volume"
 )
 

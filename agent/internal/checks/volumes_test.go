@@ -3,9 +3,9 @@ package checks
 import (
 	"testing"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
-	"github.com/shoalnet/shoal/agent/internal/doctortest"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/node/doctor"
+	"github.com/shoalnet/shoal/internal/node/doctortest"
 	"github.com/shoalnet/shoal/spec"
 )
 

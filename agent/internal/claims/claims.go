@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
-	"github.com/shoalnet/shoal/agent/internal/wake"
+	"github.com/shoalnet/shoal/internal/node/assignment"
+	"github.com/shoalnet/shoal/internal/node/wake"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/gossip"
+	"github.com/shoalnet/shoal/internal/node/assignment"
 )
 
 // Config is what a Directory needs of its node.

@@ -13,12 +13,12 @@ import (
 	"connectrpc.com/connect"
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/calls"
+	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

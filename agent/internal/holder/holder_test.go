@@ -17,10 +17,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/announce"
 	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 	"github.com/shoalnet/shoal/spec"

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/internal/distance"
 	"github.com/shoalnet/shoal/internal/election"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/internal/announce"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/node/wake"
 )
 
 const (

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
-	"github.com/shoalnet/shoal/agent/internal/metrics"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/node/doctor"
+	"github.com/shoalnet/shoal/internal/node/metrics"
 )
 
 // Report adds the node's part in each address to a report.

@@ -7,9 +7,9 @@ import (
 	"connectrpc.com/connect"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/imagecheck"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 )
 
 // Bounds of doctor's questions about the images of services.

@@ -5,7 +5,7 @@ package images
 import (
 	"context"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/runtime"
 )
 

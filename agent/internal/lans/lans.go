@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/lan"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
 )
 

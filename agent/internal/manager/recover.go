@@ -8,9 +8,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/node/apierr"
 )
 
 // leaderless is how long a cluster that is to be made anew is looked at for a

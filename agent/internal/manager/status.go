@@ -4,9 +4,9 @@ import (
 	"errors"
 
 	"github.com/shoalnet/shoal/agent/internal/disk"
-	"github.com/shoalnet/shoal/agent/internal/metrics"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/node/metrics"
 )
 
 // Leader returns the ID of the managers' leader as far as this node knows.

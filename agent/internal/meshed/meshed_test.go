@@ -15,11 +15,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
-	"github.com/shoalnet/shoal/agent/internal/identity"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/mesh"
+	"github.com/shoalnet/shoal/internal/node/assignment"
+	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"

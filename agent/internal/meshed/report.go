@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
-	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/mesh"
+	"github.com/shoalnet/shoal/internal/node/doctor"
+	"github.com/shoalnet/shoal/internal/node/metrics"
 	"github.com/shoalnet/shoal/internal/waytext"
 	"github.com/shoalnet/shoal/spec"
 )

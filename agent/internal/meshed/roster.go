@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/internal/mesh"
+	"github.com/shoalnet/shoal/internal/node/wake"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -18,10 +18,10 @@ import (
 	mdns "github.com/miekg/dns"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 	"github.com/shoalnet/shoal/internal/names"
 	"github.com/shoalnet/shoal/internal/names/process"
+	"github.com/shoalnet/shoal/internal/node/metrics"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -14,13 +14,13 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
+	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"

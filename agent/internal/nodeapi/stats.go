@@ -10,9 +10,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/apierr"
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/runtime/cgroup"
 )
 

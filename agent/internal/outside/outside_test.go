@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/backends"
+	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )

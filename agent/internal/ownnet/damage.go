@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/trace"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
 )
 

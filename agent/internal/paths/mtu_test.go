@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/agent/internal/doctortest"
+	"github.com/shoalnet/shoal/internal/node/doctortest"
 	"github.com/shoalnet/shoal/spec"
 )
 

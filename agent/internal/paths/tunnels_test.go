@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/identity"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/identity"
-	"github.com/shoalnet/shoal/agent/internal/wake"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/node/identity"
+	"github.com/shoalnet/shoal/internal/node/wake"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"

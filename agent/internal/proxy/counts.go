@@ -10,8 +10,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/shoalnet/shoal/agent/internal/metrics"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/node/metrics"
 	"github.com/shoalnet/shoal/internal/proxy/wire"
 )
 

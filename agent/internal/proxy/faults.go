@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/proxy/wire"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/reconcile/objects"

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/agent/internal/listen"
+	"github.com/shoalnet/shoal/internal/node/listen"
 	"github.com/shoalnet/shoal/internal/proxy/wire"
 )
 

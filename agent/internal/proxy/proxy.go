@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/wake"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
+	"github.com/shoalnet/shoal/internal/node/wake"
 	"github.com/shoalnet/shoal/internal/proxy/slots"
 	"github.com/shoalnet/shoal/internal/proxy/wire"
 	"github.com/shoalnet/shoal/reconcile"

@@ -3,7 +3,7 @@ package report
 import (
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/spec"
 )
 

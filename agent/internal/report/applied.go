@@ -3,8 +3,8 @@ package report
 import (
 	"context"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
-	"github.com/shoalnet/shoal/agent/internal/wake"
+	"github.com/shoalnet/shoal/internal/node/assignment"
+	"github.com/shoalnet/shoal/internal/node/wake"
 )
 
 // Assigned tells Follow that there is a new assignment.

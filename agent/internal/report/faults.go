@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"

@@ -3,9 +3,9 @@ package report
 import (
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
+	"github.com/shoalnet/shoal/internal/node/assignment"
 )
 
 // Listeners adds to reports what is wrong with where a node's programs listen.

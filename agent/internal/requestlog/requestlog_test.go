@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
+	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/requests"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/shoalnet/shoal/agent/internal/listen"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/node/listen"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )

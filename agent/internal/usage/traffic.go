@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
-	"github.com/shoalnet/shoal/agent/internal/metrics"
 	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/node/assignment"
+	"github.com/shoalnet/shoal/internal/node/metrics"
 	"github.com/shoalnet/shoal/spec"
 )
 

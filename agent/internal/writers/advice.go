@@ -10,9 +10,9 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
 	"github.com/shoalnet/shoal/api"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -54,7 +54,7 @@ func TestBroken(t *testing.T) {
 		{"overlayer", "vip", false},
 		{"agent/internal/paths", "agent", true},
 		{"agent/internal/paths", "agent/internal/runner", true},
-		{"agent/internal/paths", "agent/internal/doctor", false},
+		{"agent/internal/paths", "internal/node/doctor", false},
 		{"agent/internal/nodeapi", "agent/internal/runner", false},
 		{"agent/internal/nodeapi", "agent/internal/manager", true},
 	} {

@@ -9,10 +9,10 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/shoalnet/shoal/agent/internal/checksum"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/durable"
+	"github.com/shoalnet/shoal/internal/node/checksum"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/agent/internal/doctor"
+	"github.com/shoalnet/shoal/internal/node/doctor"
 )
 
 // Lines writes findings as 'shoal doctor' does.

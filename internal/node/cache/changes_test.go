@@ -9,8 +9,8 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/shoalnet/shoal/agent/internal/assignment"
-	"github.com/shoalnet/shoal/agent/internal/identity"
+	"github.com/shoalnet/shoal/internal/node/assignment"
+	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/spec"
 )
 
