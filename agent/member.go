@@ -26,7 +26,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/openrequests"
-	"github.com/shoalnet/shoal/agent/internal/outside"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/plugins"
 	"github.com/shoalnet/shoal/agent/internal/proxy"
@@ -43,6 +42,7 @@ import (
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/gossip"
+	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/cache"
 	"github.com/shoalnet/shoal/internal/node/identity"
@@ -109,7 +109,7 @@ type member struct {
 	taskNode   *tasknode.Node
 	groups     *groups.Watcher
 	lans       *lans.Watcher
-	outside    *outside.Watcher
+	outside    *backendsnode.Watcher
 	requests   *requestlog.Log
 	traffic    *usage.Traffic
 	images     *images.Keeper

@@ -25,7 +25,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/openrequests"
-	"github.com/shoalnet/shoal/agent/internal/outside"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/plugins"
@@ -42,6 +41,7 @@ import (
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/dns"
+	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/reconcile"
@@ -124,7 +124,7 @@ func (m *member) buildNetwork(id identity.Identity) {
 		Launcher: m.cfg.NameServer, Runtime: m.cfg.Runtime, Log: m.log,
 		DNS: dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log},
 	})
-	m.outside = outside.New(outside.Config{
+	m.outside = backendsnode.New(backendsnode.Config{
 		Dial: m.cfg.Outside.Dial, Assignment: m.assigned.Get, Changed: func() { m.data.Wake(); m.reports.Wake() },
 	})
 	m.data = dataplane.New(dataplane.Config{

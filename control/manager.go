@@ -24,16 +24,16 @@ import (
 	"github.com/shoalnet/shoal/control/internal/conversion"
 	"github.com/shoalnet/shoal/control/internal/leases"
 	"github.com/shoalnet/shoal/control/internal/once"
-	"github.com/shoalnet/shoal/control/internal/outside"
 	"github.com/shoalnet/shoal/control/internal/reach"
 	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/internal/ways"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
-	"github.com/shoalnet/shoal/internal/backends"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
+	"github.com/shoalnet/shoal/internal/feature/backends"
+	backendsleader "github.com/shoalnet/shoal/internal/feature/backends/onleader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -133,7 +133,7 @@ type Manager struct {
 	reach        *reach.Keeper
 	ways         ways.Board
 	conversions  *conversion.Steps
-	outside      *outside.Keeper
+	outside      *backendsleader.Keeper
 
 	watching atomic.Int64 // streams of Watch
 
@@ -189,7 +189,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m.conversions = conversion.New(conversion.Config{Read: m.fsm.read, Propose: m.Propose, Log: cfg.Log})
 	m.reach = reach.New(reach.Config{Read: m.fsm.read, Propose: m.Propose, Alive: m.alive, Log: cfg.Log,
 		Warm: func(nodes int) time.Duration { return (ReportPace(nodes) + 4) * cfg.Tuning.Alive }})
-	m.outside = outside.New(outside.Config{Network: cfg.Outside, Read: m.fsm.read, Changed: m.fsm.next, Propose: m.Propose,
+	m.outside = backendsleader.New(backendsleader.Config{Network: cfg.Outside, Read: m.fsm.read, Changed: m.fsm.next, Propose: m.Propose,
 		Behind: m.behind, Log: cfg.Log})
 	var err error
 	if m.store, err = openStore(cfg); err != nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/backends"
+	"github.com/shoalnet/shoal/internal/feature/backends"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -25,7 +25,7 @@ var portable = []string{
 	"./internal/routing", "./internal/calls", "./internal/base/ownnames", "./internal/volumehome",
 	"./internal/routeopt", "./internal/traefik", "./internal/htpasswd",
 	"./internal/multicast", "./reconcile/...", // for trace
-	"./internal/backends", // for the managers
+	"./internal/feature/backends", // for the managers
 }
 
 // TestCommands checks the layers of the command line, with the files that a build for Windows would use. What only

@@ -1,4 +1,4 @@
-package outside
+package onnode
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/backends"
+	"github.com/shoalnet/shoal/internal/feature/backends"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"

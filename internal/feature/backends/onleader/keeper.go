@@ -1,7 +1,7 @@
-// Package outside is the leader's part of backends outside of the cluster. It looks their host names up, checks their
+// Package onleader is the leader's part of backends outside of the cluster. It looks their host names up, checks their
 // servers, and ends the handovers between servers and replicas. It stores each result, so that all nodes have the same
 // servers, and a node can use one before its own first check.
-package outside
+package onleader
 
 import (
 	"context"
@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/backends"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/feature/backends"
 	"github.com/shoalnet/shoal/spec"
 )
 

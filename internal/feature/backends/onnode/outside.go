@@ -1,6 +1,6 @@
-// Package outside checks the servers outside of the cluster that the services on this node's networks have as backends.
+// Package onnode checks the servers outside of the cluster that the services on this node's networks have as backends.
 // The node balances by its own results, because the way to a server differs between nodes.
-package outside
+package onnode
 
 import (
 	"context"
@@ -12,9 +12,9 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/backends"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/feature/backends"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -1,4 +1,4 @@
-package outside
+package onleader
 
 import (
 	"fmt"
@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/backends"
+	"github.com/shoalnet/shoal/internal/feature/backends"
 	"github.com/shoalnet/shoal/spec"
 )
 
