@@ -17,7 +17,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/gate"
 	"github.com/shoalnet/shoal/agent/internal/journal"
-	"github.com/shoalnet/shoal/agent/internal/meshed"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/solo"
@@ -25,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/cache"
 	"github.com/shoalnet/shoal/internal/node/identity"
@@ -248,7 +248,7 @@ func (a *Agent) resume(ctx context.Context) error {
 		if id.Solo {
 			err = solo.Place(ctx, &id)
 			a.setIdentity(&id)
-		} else if try == 0 && meshed.RunsElsewhere(ctx, id, creds) {
+		} else if try == 0 && meshnode.RunsElsewhere(ctx, id, creds) {
 			err = &address.LostError{Node: id.Name, Addr: id.Addr, Taken: true}
 		} else if !taken {
 			if err = machine.Settle(ctx, &id, creds, paths.Present, a.cfg.DataDir, a.log); err == nil {

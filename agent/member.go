@@ -21,7 +21,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/lans"
 	"github.com/shoalnet/shoal/agent/internal/manager"
-	"github.com/shoalnet/shoal/agent/internal/meshed"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
@@ -43,6 +42,7 @@ import (
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/gossip"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
+	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/cache"
 	"github.com/shoalnet/shoal/internal/node/identity"
@@ -88,7 +88,7 @@ type member struct {
 	reports   *report.Reporter
 	manager   *manager.Host
 	finder    *address.Finder
-	mesh      *meshed.Node
+	mesh      *meshnode.Node
 
 	// start creates these.
 	g          *gossip.Gossip

@@ -20,7 +20,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/lans"
 	"github.com/shoalnet/shoal/agent/internal/manager"
-	"github.com/shoalnet/shoal/agent/internal/meshed"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
@@ -42,6 +41,7 @@ import (
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/dns"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
+	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/reconcile"
@@ -84,7 +84,7 @@ func (m *member) buildControl() {
 	m.finder = address.NewFinder(address.FinderConfig{
 		Self: m.self.Get, Assignment: m.assigned.Get, Peer: m.peer, Silence: m.reports.Silence,
 	})
-	m.mesh = meshed.New(meshed.Config{
+	m.mesh = meshnode.New(meshnode.Config{
 		Launcher: m.cfg.Mesh, Self: m.self, Credentials: m.creds, Assignment: m.assigned.Get, Client: m.peer.Managers,
 		Managers: m.directory.ManagerAddrs, Silence: m.reports.Silence, Changed: m.reports.Wake, Log: m.log,
 		Restart: func() { m.address.Restart() }, Evicted: func(why string) { m.evicted(why) }, Present: paths.Present,

@@ -9,8 +9,8 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/internal/ways"
 	"github.com/shoalnet/shoal/control/state"
+	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -120,7 +120,7 @@ func (a *assigner) next(st *state.State, now time.Time) (*shoalv1.AssignmentsRes
 	}
 	a.sent, a.large, a.listAt = d.Index, large, time.Time{}
 	n, _ := st.NodeByID(a.req.Node)
-	a.patient = large && n.Role == spec.RoleWorker && !ways.IsHome(st, n) // a new node needs its homes at once
+	a.patient = large && n.Role == spec.RoleWorker && !meshleader.IsHome(st, n) // a new node needs its homes at once
 	a.networks = make(map[string]bool, len(d.Networks))
 	for _, n := range d.Networks {
 		a.networks[n.ID] = true

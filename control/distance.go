@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/distance"
+	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
 	"github.com/shoalnet/shoal/spec"
 )
 

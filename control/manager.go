@@ -27,13 +27,13 @@ import (
 	"github.com/shoalnet/shoal/control/internal/reach"
 	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/internal/routecerts"
-	"github.com/shoalnet/shoal/control/internal/ways"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/feature/backends"
 	backendsleader "github.com/shoalnet/shoal/internal/feature/backends/onleader"
+	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -131,7 +131,7 @@ type Manager struct {
 	certificates *routecerts.Keeper
 	leases       *leases.Keeper
 	reach        *reach.Keeper
-	ways         ways.Board
+	ways         meshleader.Board
 	conversions  *conversion.Steps
 	outside      *backendsleader.Keeper
 

@@ -13,9 +13,9 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/internal/ways"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -189,7 +189,7 @@ func (s *service) JoinNode(ctx context.Context, req *connect.Request[shoalv1.Joi
 	err = s.read(func(st *state.State) error {
 		resp.Managers = s.managers(st)
 		if cluster.Mesh {
-			for _, relay := range ways.Relays(st.Nodes()) {
+			for _, relay := range meshleader.Relays(st.Nodes()) {
 				resp.Relays = append(resp.Relays, api.Node(relay))
 			}
 		}
@@ -329,7 +329,7 @@ func (s *service) ShowToken(_ context.Context, req *connect.Request[shoalv1.Show
 	err = s.read(func(st *state.State) error {
 		resp.Managers = s.managers(st)
 		if c, _ := st.Cluster(); c.Mesh {
-			resp.Entrances = ways.Entrances(st.Nodes())
+			resp.Entrances = meshleader.Entrances(st.Nodes())
 		}
 		return nil
 	})

@@ -18,10 +18,10 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/internal/rights"
-	"github.com/shoalnet/shoal/control/internal/ways"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
+	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -68,7 +68,7 @@ func (s *service) invite(u *spec.User, expiresMs int64) (string, error) {
 // Whereabouts returns the managers' addresses and the digests of the cluster's roots, as this manager knows them.
 func (m *Manager) Whereabouts() (managers, roots []string) {
 	m.fsm.read(func(st *state.State) {
-		managers = ways.Entrances(st.NodesWhere(func(n *spec.Node) bool {
+		managers = meshleader.Entrances(st.NodesWhere(func(n *spec.Node) bool {
 			return n.Role == spec.RoleManager || n.Mesh != nil && n.Mesh.Relay
 		}))
 		if t := st.Trust(); t != nil {

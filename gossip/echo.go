@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/shoalnet/shoal/internal/distance"
+	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	meshprocess "github.com/shoalnet/shoal/internal/feature/mesh/process"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	meshprocess "github.com/shoalnet/shoal/internal/mesh/process"
 	"github.com/shoalnet/shoal/lab"
 )
 

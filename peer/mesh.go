@@ -3,7 +3,7 @@ package peer
 import (
 	"net"
 
-	"github.com/shoalnet/shoal/internal/distance"
+	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
 )
 
 // meshed reports whether a connection passes the mesh.

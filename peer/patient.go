@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/distance"
+	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
 )
 
 // machineSilence is how long the other machine's kernel may be silent on a patient connection.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/waytext"
+	"github.com/shoalnet/shoal/internal/feature/mesh/waytext"
 )
 
 // relayAt reports whether a node is a relay at an address. The addresses of other nodes may be in several sites.

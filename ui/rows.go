@@ -14,7 +14,7 @@ import (
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/problems"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
-	"github.com/shoalnet/shoal/internal/waytext"
+	"github.com/shoalnet/shoal/internal/feature/mesh/waytext"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/labcmd"
 	_ "github.com/shoalnet/shoal/cmd/shoal/internal/linux/taskhelper" // runs shims before main
 	"github.com/shoalnet/shoal/cni"
-	mesh "github.com/shoalnet/shoal/internal/mesh/process"
+	mesh "github.com/shoalnet/shoal/internal/feature/mesh/process"
 	names "github.com/shoalnet/shoal/internal/names/process"
 	proxy "github.com/shoalnet/shoal/internal/proxy/process"
 	"github.com/shoalnet/shoal/internal/wguser"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/distance"
 	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/spec"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"syscall"
 
-	meshprocess "github.com/shoalnet/shoal/internal/mesh/process"
+	meshprocess "github.com/shoalnet/shoal/internal/feature/mesh/process"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -16,8 +16,8 @@ const (
 // portable are the packages that the commands outside of linuxPackages may depend on. They build for macOS and Windows.
 var portable = []string{
 	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
-	"./internal/waytext",
-	"./internal/base/defaults", "./internal/distance", "./internal/base/durable", "./internal/diagnosis/findings", "./internal/imagecheck", "./internal/base/msgio", "./internal/registryauth",
+	"./internal/feature/mesh/waytext",
+	"./internal/base/defaults", "./internal/feature/mesh/distance", "./internal/base/durable", "./internal/diagnosis/findings", "./internal/imagecheck", "./internal/base/msgio", "./internal/registryauth",
 	"./internal/kernel/reserved", "./internal/base/sleep", "./internal/base/textfile", "./internal/certpem", "./internal/access",
 	"./internal/diagnosis/advice", "./internal/earlier/...",
 	"./internal/kernel/machine", "./internal/base/sorted", "./internal/diagnosis/cause/...", "./internal/diagnosis/problems", "./internal/diagnosis/prose",

@@ -38,7 +38,7 @@ import (
 	"sync"
 	"time"
 
-	meshprocess "github.com/shoalnet/shoal/internal/mesh/process"
+	meshprocess "github.com/shoalnet/shoal/internal/feature/mesh/process"
 )
 
 type bench struct {

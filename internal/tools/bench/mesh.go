@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	meshprocess "github.com/shoalnet/shoal/internal/mesh/process"
+	meshprocess "github.com/shoalnet/shoal/internal/feature/mesh/process"
 	"github.com/shoalnet/shoal/lab"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/mesh"
+	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/lab"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -16,9 +16,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/shoalnet/shoal/internal/feature/mesh"
+	meshprocess "github.com/shoalnet/shoal/internal/feature/mesh/process"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/internal/mesh"
-	meshprocess "github.com/shoalnet/shoal/internal/mesh/process"
 	"github.com/shoalnet/shoal/spec"
 )
 

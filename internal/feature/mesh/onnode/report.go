@@ -1,4 +1,4 @@
-package meshed
+package onnode
 
 import (
 	"cmp"
@@ -9,10 +9,10 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/internal/mesh"
+	"github.com/shoalnet/shoal/internal/feature/mesh"
+	"github.com/shoalnet/shoal/internal/feature/mesh/waytext"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/metrics"
-	"github.com/shoalnet/shoal/internal/waytext"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
-	"github.com/shoalnet/shoal/internal/mesh"
 )
 
 // TestTheAgentsCalls plays the process. A long list of nodes comes in parts, and an error of the process is the call's.

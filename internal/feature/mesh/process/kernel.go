@@ -16,9 +16,9 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/feature/mesh"
+	"github.com/shoalnet/shoal/internal/feature/mesh/udp"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
-	"github.com/shoalnet/shoal/internal/mesh"
-	"github.com/shoalnet/shoal/internal/mesh/udp"
 )
 
 const (

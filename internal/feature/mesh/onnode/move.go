@@ -1,4 +1,4 @@
-package meshed
+package onnode
 
 import (
 	"cmp"

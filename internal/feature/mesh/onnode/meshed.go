@@ -1,6 +1,6 @@
-// Package meshed is a node's part in the mesh. It starts the mesh's process and tells it of the other nodes, reports the
+// Package onnode is a node's part in the mesh. It starts the mesh's process and tells it of the other nodes, reports the
 // ways, moves the node into the mesh, and finds the cluster again when the list of nodes is too old.
-package meshed
+package onnode
 
 import (
 	"context"
@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/mesh"
+	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/internal/node/wake"

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 	"github.com/shoalnet/shoal/internal/kernel/sidecar"
-	"github.com/shoalnet/shoal/internal/mesh"
 )
 
 const (

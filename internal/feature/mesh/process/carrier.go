@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/mesh"
-	"github.com/shoalnet/shoal/internal/mesh/udp"
+	"github.com/shoalnet/shoal/internal/feature/mesh"
+	"github.com/shoalnet/shoal/internal/feature/mesh/udp"
 	"github.com/shoalnet/shoal/spec"
 )
 

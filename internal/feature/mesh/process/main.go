@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/trim"
+	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 	"github.com/shoalnet/shoal/internal/kernel/sidecar"
-	"github.com/shoalnet/shoal/internal/mesh"
 )
 
 // Dispatch runs the mesh's process if the arguments name it.

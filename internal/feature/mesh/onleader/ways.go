@@ -1,6 +1,6 @@
-// Package ways keeps what the nodes of the mesh report of their ways. They repeat it in each report, so the leader has it
+// Package onleader keeps what the nodes of the mesh report of their ways. They repeat it in each report, so the leader has it
 // only in memory.
-package ways
+package onleader
 
 import (
 	"net/netip"

@@ -1,4 +1,4 @@
-package meshed
+package onnode
 
 import (
 	"bytes"
@@ -17,7 +17,7 @@ import (
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/dataplane"
-	"github.com/shoalnet/shoal/internal/mesh"
+	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"

@@ -1,10 +1,10 @@
-package meshed
+package onnode
 
 import (
 	"net/netip"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/mesh"
+	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/internal/node/wake"
 	"github.com/shoalnet/shoal/spec"
 )

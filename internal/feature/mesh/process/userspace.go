@@ -22,9 +22,9 @@ import (
 	"golang.zx2c4.com/wireguard/device"
 	"golang.zx2c4.com/wireguard/tun"
 
+	"github.com/shoalnet/shoal/internal/feature/mesh"
+	"github.com/shoalnet/shoal/internal/feature/mesh/udp"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
-	"github.com/shoalnet/shoal/internal/mesh"
-	"github.com/shoalnet/shoal/internal/mesh/udp"
 )
 
 const (

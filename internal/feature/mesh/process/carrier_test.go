@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/mesh"
-	"github.com/shoalnet/shoal/internal/mesh/udp"
+	"github.com/shoalnet/shoal/internal/feature/mesh"
+	"github.com/shoalnet/shoal/internal/feature/mesh/udp"
 	"github.com/shoalnet/shoal/internal/testkit/porttest"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/mesh"
+	"github.com/shoalnet/shoal/internal/feature/mesh"
 )
 
 const (

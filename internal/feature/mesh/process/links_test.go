@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/mesh"
+	"github.com/shoalnet/shoal/internal/feature/mesh"
 )
 
 func listen(t *testing.T) *net.TCPListener {
