@@ -13,7 +13,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/disk"
-	"github.com/shoalnet/shoal/agent/internal/encryption"
 	"github.com/shoalnet/shoal/agent/internal/groups"
 	"github.com/shoalnet/shoal/agent/internal/holder"
 	"github.com/shoalnet/shoal/agent/internal/images"
@@ -42,6 +41,7 @@ import (
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/gossip"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
+	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/cache"
@@ -102,8 +102,8 @@ type member struct {
 	paths      *paths.Watcher
 	address    *address.Watcher
 	addresses  *holder.Keeper
-	encryption *encryption.Status
-	keys       *encryption.Exchange
+	encryption *encryptionnode.Status
+	keys       *encryptionnode.Exchange
 	tasks      *runner.Tasks
 	writers    *writers.Renewer
 	taskNode   *tasknode.Node

@@ -13,7 +13,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/certs"
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/directory"
-	"github.com/shoalnet/shoal/agent/internal/encryption"
 	"github.com/shoalnet/shoal/agent/internal/groups"
 	"github.com/shoalnet/shoal/agent/internal/holder"
 	"github.com/shoalnet/shoal/agent/internal/images"
@@ -41,6 +40,7 @@ import (
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/dns"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
+	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/peer"
@@ -166,13 +166,13 @@ func (m *member) buildNetwork(id identity.Identity) {
 		Machine: m.cfg.Addresses, Node: id.NodeID, Assignment: m.assigned.Get, Notes: m.g, Plane: m.data,
 		Present: paths.Present, Far: m.g.Distances().Far, Proxy: m.proxy.Serving, Changed: m.reports.Wake, Log: m.log,
 	})
-	m.encryption = encryption.New(encryption.Config{
+	m.encryption = encryptionnode.New(encryptionnode.Config{
 		EncryptionPort: m.cfg.EncryptionPort, WireGuard: m.cfg.WireGuard, WireGuardInstalled: m.cfg.WireGuardInstalled,
 		Unheard: m.paths.Unheard, All: id.Cluster.Encrypt, InMesh: id.InMesh(), Overlay: m.data.Overlay, Changed: m.reports.Wake,
 		Keys:          func() spec.Encryption { return m.assigned.Get().Encryption() },
-		WireGuardKind: m.cfg.WireGuardKind, View: m.data.View, OpenProber: encryption.Opens(m.cfg.OpenProber), Bypass: m.data.BypassFailed,
+		WireGuardKind: m.cfg.WireGuardKind, View: m.data.View, OpenProber: encryptionnode.Opens(m.cfg.OpenProber), Bypass: m.data.BypassFailed,
 	})
-	m.keys = encryption.NewExchange(encryption.ExchangeConfig{
+	m.keys = encryptionnode.NewExchange(encryptionnode.ExchangeConfig{
 		Node: id.NodeID, Signer: m.creds.Signer(), Notes: m.g, Assignment: m.assigned.Get, Own: m.encryption.OwnKeys,
 		Changed: m.data.Wake, Log: m.log,
 	})

@@ -21,7 +21,6 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/internal/canary"
-	"github.com/shoalnet/shoal/control/internal/conversion"
 	"github.com/shoalnet/shoal/control/internal/leases"
 	"github.com/shoalnet/shoal/control/internal/once"
 	"github.com/shoalnet/shoal/control/internal/reach"
@@ -33,6 +32,7 @@ import (
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/feature/backends"
 	backendsleader "github.com/shoalnet/shoal/internal/feature/backends/onleader"
+	encryptionleader "github.com/shoalnet/shoal/internal/feature/encryption/onleader"
 	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -132,7 +132,7 @@ type Manager struct {
 	leases       *leases.Keeper
 	reach        *reach.Keeper
 	ways         meshleader.Board
-	conversions  *conversion.Steps
+	conversions  *encryptionleader.Steps
 	outside      *backendsleader.Keeper
 
 	watching atomic.Int64 // streams of Watch
@@ -186,7 +186,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		DNSCommand: cfg.DNSCommand,
 	})
 	m.leases = leases.New(leases.Config{Read: m.fsm.read, Propose: m.Propose, Confirm: m.confirm, Log: cfg.Log})
-	m.conversions = conversion.New(conversion.Config{Read: m.fsm.read, Propose: m.Propose, Log: cfg.Log})
+	m.conversions = encryptionleader.New(encryptionleader.Config{Read: m.fsm.read, Propose: m.Propose, Log: cfg.Log})
 	m.reach = reach.New(reach.Config{Read: m.fsm.read, Propose: m.Propose, Alive: m.alive, Log: cfg.Log,
 		Warm: func(nodes int) time.Duration { return (ReportPace(nodes) + 4) * cfg.Tuning.Alive }})
 	m.outside = backendsleader.New(backendsleader.Config{Network: cfg.Outside, Read: m.fsm.read, Changed: m.fsm.next, Propose: m.Propose,

@@ -14,10 +14,10 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/labcmd"
 	_ "github.com/shoalnet/shoal/cmd/shoal/internal/linux/taskhelper" // runs shims before main
 	"github.com/shoalnet/shoal/cni"
+	encryptionprocess "github.com/shoalnet/shoal/internal/feature/encryption/process"
 	mesh "github.com/shoalnet/shoal/internal/feature/mesh/process"
 	names "github.com/shoalnet/shoal/internal/names/process"
 	proxy "github.com/shoalnet/shoal/internal/proxy/process"
-	"github.com/shoalnet/shoal/internal/wguser"
 	"github.com/shoalnet/shoal/runtime/attached"
 	"github.com/shoalnet/shoal/runtime/container"
 )
@@ -40,7 +40,7 @@ func runHelper() {
 	if handled, code := mesh.Dispatch(os.Args); handled {
 		os.Exit(code)
 	}
-	if handled, code := wguser.Dispatch(os.Args); handled {
+	if handled, code := encryptionprocess.Dispatch(os.Args); handled {
 		os.Exit(code)
 	}
 	socket := cmp.Or(os.Getenv("SHOAL_SOCKET"), cli.DefaultSocket)

@@ -13,16 +13,16 @@ import (
 
 	"go.uber.org/goleak"
 
+	encryptionprocess "github.com/shoalnet/shoal/internal/feature/encryption/process"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
-	"github.com/shoalnet/shoal/internal/wguser"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/overlay/overlaytest"
 	"github.com/shoalnet/shoal/spec"
 )
 
 func TestMain(m *testing.M) {
-	if handled, code := wguser.Dispatch(os.Args); handled {
+	if handled, code := encryptionprocess.Dispatch(os.Args); handled {
 		os.Exit(code)
 	}
 	goleak.VerifyTestMain(m)

@@ -1,8 +1,8 @@
-// Package conversion takes the steps in which networks and clusters turn encryption on.
+// Package onleader takes the steps in which networks and clusters turn encryption on.
 //
 // The steps are in Raft, so a new leader goes on where the last one was. A step is due when every node has reported that
 // it has completed the one before. That includes nodes that are down: their kernels may still send.
-package conversion
+package onleader
 
 import (
 	"cmp"

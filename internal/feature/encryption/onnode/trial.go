@@ -1,4 +1,4 @@
-package encryption
+package onnode
 
 import (
 	"context"

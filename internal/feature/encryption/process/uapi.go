@@ -1,4 +1,4 @@
-package wguser
+package process
 
 import (
 	"encoding/hex"

@@ -1,5 +1,5 @@
-// Package encryption tells the managers and the user whether WireGuard works on a node, and which keys it has.
-package encryption
+// Package onnode tells the managers and the user whether WireGuard works on a node, and which keys it has.
+package onnode
 
 import (
 	"context"

@@ -1,9 +1,9 @@
-// Package wguser runs WireGuard in userspace, for kernels that lack it.
+// Package process runs WireGuard in userspace, for kernels that lack it.
 //
 // Each TUN device has a process with wireguard-go, which outlives the agent. The device is persistent, so it keeps its
 // addresses and routes while it has no process, and the kernel drops what is sent to it. The process ends when its
 // device is deleted. It gives up root once it has its UDP sockets.
-package wguser
+package process
 
 import (
 	"errors"
