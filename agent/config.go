@@ -12,7 +12,6 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/gate"
 	"github.com/shoalnet/shoal/agent/internal/holder"
-	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/proxy"
@@ -23,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/internal/base/defaults"
 	"github.com/shoalnet/shoal/internal/feature/backends"
 	"github.com/shoalnet/shoal/internal/feature/mesh"
+	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
 	"github.com/shoalnet/shoal/internal/lan"
 	"github.com/shoalnet/shoal/internal/multicast"
 	"github.com/shoalnet/shoal/internal/node/identity"
@@ -296,7 +296,7 @@ type Prober = paths.Prober
 type ProxyMachine = proxy.Machine
 
 // NameServerLauncher starts and finds the processes of the node's name server.
-type NameServerLauncher = nameserver.Launcher
+type NameServerLauncher = namesnode.Launcher
 
 // AddressMachine puts floating addresses on the node, and announces them.
 type AddressMachine = holder.Machine

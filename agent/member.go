@@ -21,7 +21,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/lans"
 	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/mover"
-	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/openrequests"
 	"github.com/shoalnet/shoal/agent/internal/paths"
@@ -43,6 +42,7 @@ import (
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
+	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/cache"
 	"github.com/shoalnet/shoal/internal/node/identity"
@@ -93,7 +93,7 @@ type member struct {
 	// start creates these.
 	g          *gossip.Gossip
 	data       *dataplane.Dataplane
-	dns        nameserver.Server
+	dns        namesnode.Server
 	proxy      *proxy.Proxy
 	open       *openrequests.Board
 	kernel     *kernel.Reader

@@ -20,7 +20,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/lans"
 	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/mover"
-	"github.com/shoalnet/shoal/agent/internal/nameserver"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/openrequests"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
@@ -42,6 +41,7 @@ import (
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
+	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/reconcile"
@@ -120,7 +120,7 @@ func (m *member) buildNetwork(id identity.Identity) {
 		Certificates: m.certs.Current, Answer: m.certs.Answer, Busy: m.open.Tell, BusyEvery: openrequests.Every,
 		Machine: m.cfg.Proxy, Changed: m.reports.Wake, Log: m.log,
 	})
-	m.dns = nameserver.New(nameserver.Config{
+	m.dns = namesnode.New(namesnode.Config{
 		Launcher: m.cfg.NameServer, Runtime: m.cfg.Runtime, Log: m.log,
 		DNS: dns.Config{Upstreams: m.cfg.Upstreams, Dial: m.cfg.Dial, Stale: m.cfg.DNSStale, Log: m.log},
 	})

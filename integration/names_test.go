@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/names/process"
+	"github.com/shoalnet/shoal/internal/feature/names/process"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/shoalnet/shoal/cni"
 	encryptionprocess "github.com/shoalnet/shoal/internal/feature/encryption/process"
 	mesh "github.com/shoalnet/shoal/internal/feature/mesh/process"
-	names "github.com/shoalnet/shoal/internal/names/process"
+	names "github.com/shoalnet/shoal/internal/feature/names/process"
 	proxy "github.com/shoalnet/shoal/internal/proxy/process"
 	"github.com/shoalnet/shoal/runtime/attached"
 	"github.com/shoalnet/shoal/runtime/container"

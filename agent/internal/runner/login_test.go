@@ -3,7 +3,7 @@ package runner
 import (
 	"testing"
 
-	"github.com/shoalnet/shoal/internal/names"
+	"github.com/shoalnet/shoal/internal/feature/names"
 	"github.com/shoalnet/shoal/spec"
 )
 

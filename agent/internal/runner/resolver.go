@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/names"
+	"github.com/shoalnet/shoal/internal/feature/names"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/dns"
-	"github.com/shoalnet/shoal/internal/names"
+	"github.com/shoalnet/shoal/internal/feature/names"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"

@@ -64,7 +64,7 @@ var Rules = []Rule{
 	{From: "./internal/proxy/server", To: "./...", Allow: []string{"./internal/proxy/wire", "./internal/routing", "./internal/base/sleep", "./spec",
 		"./internal/routeopt", "./internal/htpasswd"},
 		Why: "the proxy faces the Internet, and knows only what its agent sends"},
-	{From: "./agent/...", To: "./internal/names/process", Why: "only cmd/shoal picks implementations"},
+	{From: "./agent/...", To: "./internal/feature/names/process", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./internal/announce/host", Why: "only cmd/shoal picks implementations"},
 	{From: "./internal/election", To: "./...", Why: "the election is pure: the agent tells it all that it needs"},
 	{From: "./agent/...", To: "./flows/conntrack", Why: "only cmd/shoal picks implementations"},

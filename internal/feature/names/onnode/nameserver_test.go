@@ -1,4 +1,4 @@
-package nameserver
+package onnode
 
 import (
 	"context"
@@ -18,9 +18,9 @@ import (
 	mdns "github.com/miekg/dns"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/shoalnet/shoal/internal/feature/names"
+	"github.com/shoalnet/shoal/internal/feature/names/process"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
-	"github.com/shoalnet/shoal/internal/names"
-	"github.com/shoalnet/shoal/internal/names/process"
 	"github.com/shoalnet/shoal/internal/node/metrics"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"

@@ -1,4 +1,4 @@
-package nameserver
+package onnode
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalnet/shoal/dns"
-	"github.com/shoalnet/shoal/internal/names"
+	"github.com/shoalnet/shoal/internal/feature/names"
 )
 
 // stats asks the process for its counters. They are empty while none runs, which the plane reports.

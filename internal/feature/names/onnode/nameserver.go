@@ -1,9 +1,9 @@
-// Package nameserver keeps the node's name server running, and gives it the tasks' sockets and the cluster's names.
+// Package onnode keeps the node's name server running, and gives it the tasks' sockets and the cluster's names.
 //
 // The server is a process of its own, so no query waits for the agent. An agent adopts the process that it finds, and
 // takes nothing away from it before the first complete View. A process of another binary goes on until then, too. The
 // new process then gets its cache, and reads the same sockets before the old one stops.
-package nameserver
+package onnode
 
 import (
 	"log/slog"
@@ -14,7 +14,7 @@ import (
 
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/dns"
-	"github.com/shoalnet/shoal/internal/names"
+	"github.com/shoalnet/shoal/internal/feature/names"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"

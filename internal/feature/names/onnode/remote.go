@@ -1,4 +1,4 @@
-package nameserver
+package onnode
 
 import (
 	"net"
@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/feature/names"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
-	"github.com/shoalnet/shoal/internal/names"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )

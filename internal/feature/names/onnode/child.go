@@ -1,4 +1,4 @@
-package nameserver
+package onnode
 
 import (
 	"context"
@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/feature/names"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
-	"github.com/shoalnet/shoal/internal/names"
 )
 
 // tick is the step in which a call counts its wait. So the time in which the agent was stopped doesn't count.

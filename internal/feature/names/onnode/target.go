@@ -1,4 +1,4 @@
-package nameserver
+package onnode
 
 import (
 	"cmp"
@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/names"
+	"github.com/shoalnet/shoal/internal/feature/names"
 	"github.com/shoalnet/shoal/reconcile"
 )
 
