@@ -25,7 +25,6 @@ import (
 	"github.com/shoalnet/shoal/control/internal/once"
 	"github.com/shoalnet/shoal/control/internal/reach"
 	"github.com/shoalnet/shoal/control/internal/rights"
-	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/base/sleep"
@@ -34,6 +33,7 @@ import (
 	backendsleader "github.com/shoalnet/shoal/internal/feature/backends/onleader"
 	encryptionleader "github.com/shoalnet/shoal/internal/feature/encryption/onleader"
 	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
+	"github.com/shoalnet/shoal/internal/feature/routes/onleader/routecerts"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/shoalnet/shoal/control/internal/routecerts"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/feature/routes/onleader/routecerts"
 	"github.com/shoalnet/shoal/spec"
 )
 

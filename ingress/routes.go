@@ -3,13 +3,13 @@ package ingress
 import (
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
-	"github.com/shoalnet/shoal/internal/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // routes prepares the networks of services with routes. The proxy's connections enter them like those of a published
-// port, so their replies need the same marks and routes. See package internal/proxy/slots.
+// port, so their replies need the same marks and routes. See package internal/feature/routes/slots.
 func (b *builder) routes() {
 	done := map[string]bool{}
 	for _, s := range b.services {

@@ -18,7 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/certpem/certpemtest"
+	"github.com/shoalnet/shoal/internal/feature/routes/certpem/certpemtest"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 

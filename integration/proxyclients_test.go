@@ -21,9 +21,9 @@ import (
 	"google.golang.org/grpc/credentials"
 	pb "google.golang.org/grpc/interop/grpc_testing"
 
+	"github.com/shoalnet/shoal/internal/feature/routes/process"
+	"github.com/shoalnet/shoal/internal/feature/routes/proxytest"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/internal/proxy/process"
-	"github.com/shoalnet/shoal/internal/proxy/proxytest"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/proxy/server"
-	"github.com/shoalnet/shoal/internal/proxy/wire"
+	"github.com/shoalnet/shoal/internal/feature/routes/server"
+	"github.com/shoalnet/shoal/internal/feature/routes/wire"
 	"github.com/shoalnet/shoal/internal/testkit/porttest"
 )
 

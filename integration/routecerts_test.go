@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/certpem/certpemtest"
+	"github.com/shoalnet/shoal/internal/feature/routes/certpem/certpemtest"
 	"github.com/shoalnet/shoal/lab"
 )
 

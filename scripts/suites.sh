@@ -112,7 +112,7 @@ suite_unit-long() { compile compile_units -race && slow units unit-long -race; }
 units() { # LABEL [FLAG...]
   # Those that wait longest go first, else the last of them runs alone at the end.
   local first='^\./(client|control|control/state|fastpath/tc|(ingress|vip)/nft|overlay/vxlan|runtime/process|ui'
-  first+='|agent|agent/internal/runner|dataplane|dns|gossip|internal/proxy/server)$'
+  first+='|agent|agent/internal/runner|dataplane|dns|gossip|internal/feature/routes/server)$'
   local all blind
   # Go's cache doesn't see what a test learns from the go command or from git, so these packages always run.
   blind=$(unit_packages | while read -r dir; do

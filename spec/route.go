@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/net/idna"
 
-	"github.com/shoalnet/shoal/internal/routeopt"
+	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
 )
 
 // The TCP ports at which the proxy serves routes.

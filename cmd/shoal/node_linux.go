@@ -17,7 +17,7 @@ import (
 	encryptionprocess "github.com/shoalnet/shoal/internal/feature/encryption/process"
 	mesh "github.com/shoalnet/shoal/internal/feature/mesh/process"
 	names "github.com/shoalnet/shoal/internal/feature/names/process"
-	proxy "github.com/shoalnet/shoal/internal/proxy/process"
+	proxy "github.com/shoalnet/shoal/internal/feature/routes/process"
 	"github.com/shoalnet/shoal/runtime/attached"
 	"github.com/shoalnet/shoal/runtime/container"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
-	routeoptions "github.com/shoalnet/shoal/internal/routing"
+	routeoptions "github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	routeoptions "github.com/shoalnet/shoal/internal/routing"
+	routeoptions "github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/election"
-	"github.com/shoalnet/shoal/internal/routing"
+	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 

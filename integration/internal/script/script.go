@@ -15,7 +15,7 @@ import (
 
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/integration/internal/world"
-	"github.com/shoalnet/shoal/internal/certpem/certpemtest"
+	"github.com/shoalnet/shoal/internal/feature/routes/certpem/certpemtest"
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 )
 

@@ -17,7 +17,7 @@ var (
 	ProxyAddr6 = netip.MustParseAddr("fd53:686f:616c:1::2")
 )
 
-// The chains of package internal/proxy/slots/nft.
+// The chains of package internal/feature/routes/slots/nft.
 var (
 	ProxySource = Hook{Host, TableProxy, "source", NAT, Postrouting, 94,
 		"gives the proxy's connections to replicas their own source address"}

@@ -18,12 +18,12 @@ var portable = []string{
 	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
 	"./internal/feature/mesh/waytext",
 	"./internal/base/defaults", "./internal/feature/mesh/distance", "./internal/base/durable", "./internal/diagnosis/findings", "./internal/imagecheck", "./internal/base/msgio", "./internal/registryauth",
-	"./internal/kernel/reserved", "./internal/base/sleep", "./internal/base/textfile", "./internal/certpem", "./internal/access",
+	"./internal/kernel/reserved", "./internal/base/sleep", "./internal/base/textfile", "./internal/feature/routes/certpem", "./internal/access",
 	"./internal/diagnosis/advice", "./internal/earlier/...",
 	"./internal/kernel/machine", "./internal/base/sorted", "./internal/diagnosis/cause/...", "./internal/diagnosis/problems", "./internal/diagnosis/prose",
 	"./control/...", "./ipam", "./internal/base/eventlog", // for snapshots
-	"./internal/routing", "./internal/calls", "./internal/base/ownnames", "./internal/volumehome",
-	"./internal/routeopt", "./internal/traefik", "./internal/htpasswd",
+	"./internal/feature/routes/routing", "./internal/calls", "./internal/base/ownnames", "./internal/volumehome",
+	"./internal/feature/routes/routeopt", "./internal/feature/routes/traefik", "./internal/feature/routes/htpasswd",
 	"./internal/multicast", "./reconcile/...", // for trace
 	"./internal/feature/backends", // for the managers
 }

@@ -28,9 +28,9 @@ var Rules = []Rule{
 	{From: "...", To: "./integration", Why: "it holds tests only"},
 	{From: "...", To: "./internal/testkit/...", Except: []string{"./internal/testkit/...", "./internal/tools/...", "./integration/..."},
 		Why: "no test code in the binary"},
-	{From: "./spec", To: "./...", Allow: []string{"./internal/base/sorted", "./internal/routeopt"}, Why: "plain values: everything imports spec"},
+	{From: "./spec", To: "./...", Allow: []string{"./internal/base/sorted", "./internal/feature/routes/routeopt"}, Why: "plain values: everything imports spec"},
 	{From: "./internal/base/sorted", To: "./...", Why: "spec imports it"},
-	{From: "./internal/routeopt", To: "./...", Why: "spec imports it"},
+	{From: "./internal/feature/routes/routeopt", To: "./...", Why: "spec imports it"},
 	{From: "./internal/testkit/chaos/history", To: "./...", Why: "the checker shares no code with what it checks"},
 	{From: "./internal/testkit/chaos/workload", To: "./control/...", Why: "its clients are users like any other"},
 	{From: "./reconcile/...", To: "./...", Except: []string{"./reconcile/..."}, Why: "the loop knows no plane"},
@@ -59,10 +59,10 @@ var Rules = []Rule{
 	{From: "./agent/...", To: "./ingress/nft", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./fastpath/tc", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./requests/kernel", Why: "only cmd/shoal picks implementations"},
-	{From: "./agent/...", To: "./internal/proxy/...", Allow: []string{"./internal/proxy/wire", "./internal/proxy/slots"},
+	{From: "./agent/...", To: "./internal/feature/routes/...", Allow: []string{"./internal/feature/routes/wire", "./internal/feature/routes/slots"},
 		Why: "only cmd/shoal picks implementations"},
-	{From: "./internal/proxy/server", To: "./...", Allow: []string{"./internal/proxy/wire", "./internal/routing", "./internal/base/sleep", "./spec",
-		"./internal/routeopt", "./internal/htpasswd"},
+	{From: "./internal/feature/routes/server", To: "./...", Allow: []string{"./internal/feature/routes/wire", "./internal/feature/routes/routing", "./internal/base/sleep", "./spec",
+		"./internal/feature/routes/routeopt", "./internal/feature/routes/htpasswd"},
 		Why: "the proxy faces the Internet, and knows only what its agent sends"},
 	{From: "./agent/...", To: "./internal/feature/names/process", Why: "only cmd/shoal picks implementations"},
 	{From: "./agent/...", To: "./internal/announce/host", Why: "only cmd/shoal picks implementations"},
@@ -88,13 +88,13 @@ var Rules = []Rule{
 	// One importer each: what a library is changed for is then one package.
 	{From: "...", To: "github.com/hashicorp/memberlist", Except: []string{"./gossip/..."}, Why: "gossip hides memberlist"},
 	{From: "...", To: "github.com/miekg/dns", Except: []string{"./dns/...", "./internal/tools/bench",
-		"./control/internal/dnschallenge"}, Why: "dns hides miekg/dns"},
-	{From: "...", To: "github.com/mholt/acmez/v3/acme", Except: []string{"./control/internal/routecerts"},
+		"./internal/feature/routes/onleader/dnschallenge"}, Why: "dns hides miekg/dns"},
+	{From: "...", To: "github.com/mholt/acmez/v3/acme", Except: []string{"./internal/feature/routes/onleader/routecerts"},
 		Why: "only the leader orders certificates"},
 	{From: "./control/internal/...", To: "./control", Why: "a part of the manager declares what it needs in its Config"},
 	{From: "...", To: "github.com/hashicorp/raft", Except: []string{"./control"}, Why: "control hides raft"},
-	{From: "...", To: "crypto/tls", Except: []string{"./peer", "./ui", "./internal/certpem", "./internal/proxy/server",
-		"./control/internal/routecerts",
+	{From: "...", To: "crypto/tls", Except: []string{"./peer", "./ui", "./internal/feature/routes/certpem", "./internal/feature/routes/server",
+		"./internal/feature/routes/onleader/routecerts",
 		"./internal/testkit/chaos", "./cmd/shoal/internal/contexts"}, // contexts: for HTTPS proxies, and as Docker's client
 		Why: "one listener and one dialer between nodes, and one listener for browsers"},
 	{From: "...", To: "github.com/containerd/containerd/v2/client", Except: []string{"./runtime/container"}, Why: "runtime/container hides containerd"},
@@ -116,7 +116,7 @@ var Rules = []Rule{
 }
 
 // kernel are the packages that speak netlink.
-var kernel = []string{"./internal/feature/backends/nft", "./internal/multicast/nft", "./internal/proxy/slots/nft", "./lab", "./internal/kernel/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/kernel/nft/...", "./internal/diagnosis/walk", "./flows/conntrack", "./requests/kernel",
+var kernel = []string{"./internal/feature/backends/nft", "./internal/multicast/nft", "./internal/feature/routes/slots/nft", "./lab", "./internal/kernel/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/kernel/nft/...", "./internal/diagnosis/walk", "./flows/conntrack", "./requests/kernel",
 	"./internal/announce/host", "./internal/lan/host", "./internal/feature/mesh/process"}
 
 // agentShared are the packages below agent/internal that every part may import.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/proxy/process"
-	"github.com/shoalnet/shoal/internal/proxy/proxytest"
+	"github.com/shoalnet/shoal/internal/feature/routes/process"
+	"github.com/shoalnet/shoal/internal/feature/routes/proxytest"
 	"github.com/shoalnet/shoal/lab"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/base/textfile"
-	"github.com/shoalnet/shoal/internal/traefik"
+	"github.com/shoalnet/shoal/internal/feature/routes/traefik"
 	"github.com/shoalnet/shoal/stack"
 )
 

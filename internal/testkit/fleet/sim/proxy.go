@@ -9,9 +9,9 @@ import (
 	"syscall"
 
 	"github.com/shoalnet/shoal/agent"
+	"github.com/shoalnet/shoal/internal/feature/routes/slots"
+	"github.com/shoalnet/shoal/internal/feature/routes/wire"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
-	"github.com/shoalnet/shoal/internal/proxy/slots"
-	"github.com/shoalnet/shoal/internal/proxy/wire"
 )
 
 // proxy stands for the proxy's process. It keeps what its agent sends, serves no request, and ends with that agent.

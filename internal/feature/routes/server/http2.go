@@ -1,0 +1,123 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
+)
+
+// grpcFaults are the statuses of gRPC that blame the server: UNKNOWN, INTERNAL, UNAVAILABLE and DATA_LOSS.
+var grpcFaults = []string{"2", "13", "14", "15"}
+
+// isGRPC reports whether a request is a call of gRPC, which needs HTTP/2 up to the replica. gRPC-Web doesn't.
+func isGRPC(r *http.Request) bool {
+	if r.ProtoMajor != 2 {
+		return false
+	}
+	rest, ok := strings.CutPrefix(r.Header.Get("Content-Type"), "application/grpc")
+	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
+}
+
+// usesHTTP2 reports whether replicas get the request by HTTP/2. That has no upgrades, and no logins of a connection.
+func (x *exchange) usesHTTP2() bool {
+	scheme := x.route.options.Scheme
+	return isGRPC(x.r) || (scheme == routeopt.H2 || scheme == routeopt.H2C) && !x.private && upgradeOf(x.r) == ""
+}
+
+// usesTLS reports whether the route's replicas expect TLS.
+func (x *exchange) usesTLS() bool {
+	return x.route.options.Scheme == routeopt.HTTPS || x.route.options.Scheme == routeopt.H2
+}
+
+// replicaTLS checks no certificate: the slot leads to one replica, whose certificate is rarely for any name.
+func replicaTLS(name, protocol string) *tls.Config {
+	return &tls.Config{ServerName: name, NextProtos: []string{protocol}, InsecureSkipVerify: true}
+}
+
+// sendHTTP2 sends the request to a replica, and passes its response on. It reports whether the status of a gRPC call
+// blames the server.
+func (x *exchange) sendHTTP2(to choice) (failed bool, err error) {
+	ctx, cancel := context.WithCancel(x.r.Context())
+	defer cancel()
+	target, err := url.ParseRequestURI(x.sendTarget)
+	if err != nil {
+		return false, errors.Join(errClient, err)
+	}
+	if target.Scheme, target.Host = "http", to.addr.String(); x.usesTLS() {
+		target.Scheme = "https"
+	}
+	req := &http.Request{
+		Method: x.r.Method, URL: target, Host: x.authority, Header: http.Header{}, ContentLength: x.r.ContentLength,
+	}
+	x.eachHeader(req.Header.Add)
+	if req.Header["User-Agent"] == nil {
+		req.Header.Set("User-Agent", "") // or net/http would add its own
+	}
+	if x.body != nil {
+		if x.replay == nil {
+			x.replay = newReplay(x.body, x.held)
+		}
+		// With GetBody, net/http repeats a request that GOAWAY or REFUSED_STREAM has declared unread.
+		if req.Body, err = x.replay.open(); err != nil {
+			return false, err
+		}
+		req.GetBody = x.replay.open
+	}
+	waited := make(chan func(), 1)
+	late := time.AfterFunc(x.cfg.Limits.Reach, func() { waited <- x.waits(to.replica) })
+	resp, err := to.transport(x.cfg.Limits).RoundTrip(req.WithContext(ctx))
+	if !late.Stop() {
+		(<-waited)()
+	}
+	if err != nil {
+		return false, err
+	}
+	defer resp.Body.Close()
+	to.noteAnswer(false)
+	if resp.StatusCode < http.StatusOK {
+		return false, errors.New("invalid status " + resp.Status)
+	}
+	if resp.ContentLength < 0 {
+		defer x.follow(to.replica, cancel)()
+	}
+	// A response of length 0 has its status in the headers. relay sends it as one frame, as gRPC requires.
+	err = x.relay(resp, false)
+	return slices.Contains(grpcFaults, cmp.Or(resp.Trailer.Get("Grpc-Status"), resp.Header.Get("Grpc-Status"))), err
+}
+
+// transport returns the client for the replica's HTTP/2.
+func (r *replica) transport(limits Limits) *http.Transport {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.http2 != nil {
+		return r.http2
+	}
+	r.http2 = &http.Transport{
+		Protocols: new(http.Protocols), DisableCompression: true, IdleConnTimeout: idleTime,
+		MaxResponseHeaderBytes: maxHeaderBytes, TLSClientConfig: replicaTLS("", "h2"), TLSHandshakeTimeout: limits.Header,
+		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+			to, err := netip.ParseAddrPort(addr)
+			if err != nil {
+				return nil, err
+			}
+			c, err := r.dial(ctx, to, 2*limits.Reach) // all calls share it, so it gets time for a second SYN
+			if err != nil {
+				return nil, err
+			}
+			return c, nil
+		},
+	}
+	r.http2.Protocols.SetUnencryptedHTTP2(true)
+	r.http2.Protocols.SetHTTP2(true)
+	return r.http2
+}
