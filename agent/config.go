@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/agent/internal/gate"
-	"github.com/shoalnet/shoal/agent/internal/holder"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/fastpath"
@@ -20,6 +19,7 @@ import (
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/base/defaults"
 	"github.com/shoalnet/shoal/internal/feature/backends"
+	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
 	"github.com/shoalnet/shoal/internal/feature/mesh"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/proxy"
@@ -299,7 +299,7 @@ type ProxyMachine = proxy.Machine
 type NameServerLauncher = namesnode.Launcher
 
 // AddressMachine puts floating addresses on the node, and announces them.
-type AddressMachine = holder.Machine
+type AddressMachine = floatingnode.Machine
 
 // NodeHeader is peer's.
 const NodeHeader = peer.NodeHeader

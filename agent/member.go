@@ -13,7 +13,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/groups"
-	"github.com/shoalnet/shoal/agent/internal/holder"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
@@ -38,6 +37,7 @@ import (
 	"github.com/shoalnet/shoal/gossip"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
+	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/certs"
@@ -101,7 +101,7 @@ type member struct {
 	certs      *certs.Keeper
 	paths      *paths.Watcher
 	address    *address.Watcher
-	addresses  *holder.Keeper
+	addresses  *floatingnode.Keeper
 	encryption *encryptionnode.Status
 	keys       *encryptionnode.Exchange
 	tasks      *runner.Tasks

@@ -13,7 +13,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/groups"
-	"github.com/shoalnet/shoal/agent/internal/holder"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/lans"
@@ -37,6 +36,7 @@ import (
 	"github.com/shoalnet/shoal/dns"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
+	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/certs"
@@ -162,7 +162,7 @@ func (m *member) buildNetwork(id identity.Identity) {
 		Machine: address.Machine{Flag: m.cfg.AdvertiseAddr, Assignment: m.assigned.Get}, Self: m.self,
 		Ends: m.restart, Changed: m.reports.Wake, Poll: m.cfg.Poll,
 	}
-	m.addresses = holder.New(holder.Config{
+	m.addresses = floatingnode.New(floatingnode.Config{
 		Machine: m.cfg.Addresses, Node: id.NodeID, Assignment: m.assigned.Get, Notes: m.g, Plane: m.data,
 		Present: paths.Present, Far: m.g.Distances().Far, Proxy: m.proxy.Serving, Changed: m.reports.Wake, Log: m.log,
 	})

@@ -14,8 +14,8 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/announce"
-	frames "github.com/shoalnet/shoal/internal/announce/host"
+	"github.com/shoalnet/shoal/internal/feature/floating/announce"
+	frames "github.com/shoalnet/shoal/internal/feature/floating/announce/host"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/lan"
 )

@@ -65,8 +65,8 @@ var Rules = []Rule{
 		"./internal/feature/routes/routeopt", "./internal/feature/routes/htpasswd"},
 		Why: "the proxy faces the Internet, and knows only what its agent sends"},
 	{From: "./agent/...", To: "./internal/feature/names/process", Why: "only cmd/shoal picks implementations"},
-	{From: "./agent/...", To: "./internal/announce/host", Why: "only cmd/shoal picks implementations"},
-	{From: "./internal/election", To: "./...", Why: "the election is pure: the agent tells it all that it needs"},
+	{From: "./agent/...", To: "./internal/feature/floating/announce/host", Why: "only cmd/shoal picks implementations"},
+	{From: "./internal/feature/floating/election", To: "./...", Why: "the election is pure: the agent tells it all that it needs"},
 	{From: "./agent/...", To: "./flows/conntrack", Why: "only cmd/shoal picks implementations"},
 
 	// The agent's parts: package agent introduces them to each other.
@@ -100,7 +100,7 @@ var Rules = []Rule{
 	{From: "...", To: "github.com/containerd/containerd/v2/client", Except: []string{"./runtime/container"}, Why: "runtime/container hides containerd"},
 	{From: "...", To: "github.com/containernetworking/cni/pkg/skel", Except: []string{"./cni"}, Why: "package cni is the plugin"},
 	{From: "...", To: "github.com/moby/moby/client", Except: []string{"./docker/engine"}, Why: "docker/engine is all that asks a Docker Engine"},
-	{From: "...", To: "github.com/mdlayher/packet", Except: []string{"./internal/announce/host"},
+	{From: "...", To: "github.com/mdlayher/packet", Except: []string{"./internal/feature/floating/announce/host"},
 		Why: "only announce/host opens packet sockets"},
 	{From: "...", To: "github.com/moby/ipvs", Except: []string{"./vip/ipvs"}, Why: "vip/ipvs hides moby/ipvs and what it lacks"},
 	{From: "...", To: "github.com/cilium/ebpf", Except: []string{"./fastpath/tc"}, Why: "programs in the kernel are fastpath/tc's"},
@@ -117,7 +117,7 @@ var Rules = []Rule{
 
 // kernel are the packages that speak netlink.
 var kernel = []string{"./internal/feature/backends/nft", "./internal/multicast/nft", "./internal/feature/routes/slots/nft", "./lab", "./internal/kernel/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/kernel/nft/...", "./internal/diagnosis/walk", "./flows/conntrack", "./requests/kernel",
-	"./internal/announce/host", "./internal/lan/host", "./internal/feature/mesh/process"}
+	"./internal/feature/floating/announce/host", "./internal/lan/host", "./internal/feature/mesh/process"}
 
 // agentShared are the packages below agent/internal that every part may import.
 var agentShared = []string{

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/shoalnet/shoal/internal/announce"
+	"github.com/shoalnet/shoal/internal/feature/floating/announce"
 	"github.com/shoalnet/shoal/internal/lan"
 )
 

@@ -1,9 +1,9 @@
-// Package holder runs the election of each floating address on a node, and does what its result asks: it puts the
+// Package onnode runs the election of each floating address on a node, and does what its result asks: it puts the
 // address on a device, announces it, and takes it off.
 //
 // One goroutine owns all state. Sockets and commands hand it events, and the other parts of the agent read its
 // snapshots.
-package holder
+package onnode
 
 import (
 	"context"
@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/announce"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/feature/floating/announce"
+	"github.com/shoalnet/shoal/internal/feature/floating/election"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/wake"
 	"github.com/shoalnet/shoal/spec"

@@ -1,4 +1,4 @@
-package holder
+package onnode
 
 import (
 	"cmp"
@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/feature/floating/election"
 )
 
 // snapshot is what the other parts of the agent read. It is never changed.

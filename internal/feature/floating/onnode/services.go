@@ -1,9 +1,9 @@
-package holder
+package onnode
 
 import (
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/feature/floating/election"
 	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -1,4 +1,4 @@
-package holder
+package onnode
 
 import (
 	"context"
@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/dataplane"
-	"github.com/shoalnet/shoal/internal/announce"
-	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/feature/floating/announce"
+	"github.com/shoalnet/shoal/internal/feature/floating/election"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"

@@ -1,4 +1,4 @@
-package holder
+package onnode
 
 import (
 	"errors"
@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/feature/floating/election"
 	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/internal/node/assignment"

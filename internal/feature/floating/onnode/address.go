@@ -1,11 +1,11 @@
-package holder
+package onnode
 
 import (
 	"context"
 	"net/netip"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/feature/floating/election"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -1,12 +1,12 @@
-package holder
+package onnode
 
 import (
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/announce"
-	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/feature/floating/announce"
+	"github.com/shoalnet/shoal/internal/feature/floating/election"
 )
 
 // Switches that inspect ARP commonly shut a port down above 15 packets a second. So a frame that can wait is sent only

@@ -1,4 +1,4 @@
-package holder
+package onnode
 
 import (
 	"bytes"
@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/announce"
-	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/feature/floating/announce"
+	"github.com/shoalnet/shoal/internal/feature/floating/election"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 

@@ -1,4 +1,4 @@
-package holder
+package onnode
 
 import (
 	"context"
@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/announce"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/feature/floating/announce"
+	"github.com/shoalnet/shoal/internal/feature/floating/election"
 	"github.com/shoalnet/shoal/internal/node/wake"
 )
 

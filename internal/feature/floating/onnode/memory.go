@@ -1,4 +1,4 @@
-package holder
+package onnode
 
 import (
 	"encoding/json"
@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"github.com/shoalnet/shoal/internal/base/durable"
-	"github.com/shoalnet/shoal/internal/election"
+	"github.com/shoalnet/shoal/internal/feature/floating/election"
 )
 
 // memory is the content of Machine.File. Without it, a new agent would drop the outgoing connections that leave by
