@@ -16,7 +16,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
-	"github.com/shoalnet/shoal/agent/internal/lans"
 	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
@@ -38,6 +37,7 @@ import (
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
+	lannode "github.com/shoalnet/shoal/internal/feature/lan/onnode"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/certs"
@@ -108,7 +108,7 @@ type member struct {
 	writers    *writers.Renewer
 	taskNode   *tasknode.Node
 	groups     *groups.Watcher
-	lans       *lans.Watcher
+	lans       *lannode.Watcher
 	outside    *backendsnode.Watcher
 	requests   *requestlog.Log
 	traffic    *usage.Traffic

@@ -15,7 +15,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/groups"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
-	"github.com/shoalnet/shoal/agent/internal/lans"
 	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/mover"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
@@ -37,6 +36,7 @@ import (
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
+	lannode "github.com/shoalnet/shoal/internal/feature/lan/onnode"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/certs"
@@ -142,7 +142,7 @@ func (m *member) buildNetwork(id identity.Identity) {
 			}
 		},
 	})
-	m.lans = lans.New(lans.Config{Kernel: m.cfg.LAN, Waits: m.data.LANWaits, Changed: func() { m.taskNode.Publish() }})
+	m.lans = lannode.New(lannode.Config{Kernel: m.cfg.LAN, Waits: m.data.LANWaits, Changed: func() { m.taskNode.Publish() }})
 	m.kernel = &kernel.Reader{
 		Data: m.data, Instance: m.cfg.Instance, DataPath: m.cfg.VIP.Name(), ReadDrops: m.cfg.Drops,
 	}

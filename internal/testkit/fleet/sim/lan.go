@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/shoalnet/shoal/internal/feature/floating/announce"
-	"github.com/shoalnet/shoal/internal/lan"
+	"github.com/shoalnet/shoal/internal/feature/lan"
 )
 
 // lanDevices is a lan.Kernel. Its only parent is the machine's eth0.

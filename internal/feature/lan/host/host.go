@@ -16,8 +16,8 @@ import (
 
 	"github.com/shoalnet/shoal/internal/feature/floating/announce"
 	frames "github.com/shoalnet/shoal/internal/feature/floating/announce/host"
+	"github.com/shoalnet/shoal/internal/feature/lan"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/internal/lan"
 )
 
 // Kernel is the network of one agent. Create it with New.

@@ -1,6 +1,6 @@
-// Package lans tells the managers which devices of a node can be the parents of networks, and which addresses of its
+// Package onnode tells the managers which devices of a node can be the parents of networks, and which addresses of its
 // tasks other machines have. It also takes a task's name off a LAN that the task is cut off from.
-package lans
+package onnode
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/lan"
+	"github.com/shoalnet/shoal/internal/feature/lan"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
 )
