@@ -12,7 +12,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/disk"
-	"github.com/shoalnet/shoal/agent/internal/groups"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
@@ -39,6 +38,7 @@ import (
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
 	lannode "github.com/shoalnet/shoal/internal/feature/lan/onnode"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
+	multicastnode "github.com/shoalnet/shoal/internal/feature/multicast/onnode"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/certs"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/openrequests"
@@ -107,7 +107,7 @@ type member struct {
 	tasks      *runner.Tasks
 	writers    *writers.Renewer
 	taskNode   *tasknode.Node
-	groups     *groups.Watcher
+	groups     *multicastnode.Watcher
 	lans       *lannode.Watcher
 	outside    *backendsnode.Watcher
 	requests   *requestlog.Log

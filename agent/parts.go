@@ -12,7 +12,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/address"
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/directory"
-	"github.com/shoalnet/shoal/agent/internal/groups"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/manager"
@@ -38,6 +37,7 @@ import (
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
 	lannode "github.com/shoalnet/shoal/internal/feature/lan/onnode"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
+	multicastnode "github.com/shoalnet/shoal/internal/feature/multicast/onnode"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/certs"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/openrequests"
@@ -199,7 +199,7 @@ func (m *member) buildTasks(id identity.Identity) {
 		ConfigDir:      filepath.Join(m.cfg.DataDir, "configs"),
 		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Leases: m.writers, Journal: m.journal, Log: m.log,
 	})
-	m.groups = groups.New(groups.Config{
+	m.groups = multicastnode.New(multicastnode.Config{
 		Kernel: m.cfg.Multicast, Assignment: m.assigned.Get, Sandboxes: m.tasks.Sandboxes,
 		Changed: func() { m.taskNode.Publish() },
 	})

@@ -9,7 +9,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/internal/multicast"
+	"github.com/shoalnet/shoal/internal/feature/multicast"
 	"github.com/shoalnet/shoal/spec"
 )
 

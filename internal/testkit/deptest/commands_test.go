@@ -24,7 +24,7 @@ var portable = []string{
 	"./control/...", "./ipam", "./internal/base/eventlog", // for snapshots
 	"./internal/feature/routes/routing", "./internal/calls", "./internal/base/ownnames", "./internal/volumehome",
 	"./internal/feature/routes/routeopt", "./internal/feature/routes/traefik", "./internal/feature/routes/htpasswd",
-	"./internal/multicast", "./reconcile/...", // for trace
+	"./internal/feature/multicast", "./reconcile/...", // for trace
 	"./internal/feature/backends", // for the managers
 }
 

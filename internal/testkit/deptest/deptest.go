@@ -116,7 +116,7 @@ var Rules = []Rule{
 }
 
 // kernel are the packages that speak netlink.
-var kernel = []string{"./internal/feature/backends/nft", "./internal/multicast/nft", "./internal/feature/routes/slots/nft", "./lab", "./internal/kernel/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/kernel/nft/...", "./internal/diagnosis/walk", "./flows/conntrack", "./requests/kernel",
+var kernel = []string{"./internal/feature/backends/nft", "./internal/feature/multicast/nft", "./internal/feature/routes/slots/nft", "./lab", "./internal/kernel/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/kernel/nft/...", "./internal/diagnosis/walk", "./flows/conntrack", "./requests/kernel",
 	"./internal/feature/floating/announce/host", "./internal/feature/lan/host", "./internal/feature/mesh/process"}
 
 // agentShared are the packages below agent/internal that every part may import.

@@ -1,4 +1,4 @@
-package groups
+package onnode
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/multicast"
+	"github.com/shoalnet/shoal/internal/feature/multicast"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"

@@ -1,5 +1,5 @@
-// Package groups follows the multicast groups that this node's tasks join, and adds them to their endpoints.
-package groups
+// Package onnode follows the multicast groups that this node's tasks join, and adds them to their endpoints.
+package onnode
 
 import (
 	"cmp"
@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/multicast"
+	"github.com/shoalnet/shoal/internal/feature/multicast"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/wake"

@@ -25,10 +25,10 @@ import (
 
 	"github.com/google/nftables"
 
+	"github.com/shoalnet/shoal/internal/feature/multicast"
 	"github.com/shoalnet/shoal/internal/kernel/nft"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
-	"github.com/shoalnet/shoal/internal/multicast"
 )
 
 const family = nftables.TableFamilyNetdev

@@ -13,9 +13,9 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/feature/multicast"
 	"github.com/shoalnet/shoal/internal/kernel/nft"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
-	"github.com/shoalnet/shoal/internal/multicast"
 	"github.com/shoalnet/shoal/spec"
 )
 
