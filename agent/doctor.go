@@ -8,9 +8,9 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
-	"github.com/shoalnet/shoal/agent/internal/writers"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/writers"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 )
 

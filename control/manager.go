@@ -21,7 +21,6 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/internal/canary"
-	"github.com/shoalnet/shoal/control/internal/leases"
 	"github.com/shoalnet/shoal/control/internal/once"
 	"github.com/shoalnet/shoal/control/internal/reach"
 	"github.com/shoalnet/shoal/control/internal/rights"
@@ -34,6 +33,7 @@ import (
 	encryptionleader "github.com/shoalnet/shoal/internal/feature/encryption/onleader"
 	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
 	"github.com/shoalnet/shoal/internal/feature/routes/onleader/routecerts"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onleader/leases"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
-	"github.com/shoalnet/shoal/internal/volumehome"
+	"github.com/shoalnet/shoal/internal/feature/volumes/volumehome"
 )
 
 // anonymousLabel marks a volume whose name nobody has chosen, from version 1.42 of the API on.

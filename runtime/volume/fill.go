@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/base/durable"
-	"github.com/shoalnet/shoal/internal/inodeflags"
+	"github.com/shoalnet/shoal/internal/feature/volumes/inodeflags"
 )
 
 // Filler copies what a volume is to begin with into the empty directory to, whose owner, mode

@@ -16,7 +16,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/inodeflags"
+	"github.com/shoalnet/shoal/internal/feature/volumes/inodeflags"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/backup"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/msgio"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/backup"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"

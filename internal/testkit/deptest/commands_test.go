@@ -22,7 +22,7 @@ var portable = []string{
 	"./internal/diagnosis/advice", "./internal/earlier/...",
 	"./internal/kernel/machine", "./internal/base/sorted", "./internal/diagnosis/cause/...", "./internal/diagnosis/problems", "./internal/diagnosis/prose",
 	"./control/...", "./ipam", "./internal/base/eventlog", // for snapshots
-	"./internal/feature/routes/routing", "./internal/calls", "./internal/base/ownnames", "./internal/volumehome",
+	"./internal/feature/routes/routing", "./internal/calls", "./internal/base/ownnames", "./internal/feature/volumes/volumehome",
 	"./internal/feature/routes/routeopt", "./internal/feature/routes/traefik", "./internal/feature/routes/htpasswd",
 	"./internal/feature/multicast", "./reconcile/...", // for trace
 	"./internal/feature/backends", // for the managers

@@ -8,7 +8,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/internal/volumehome"
+	"github.com/shoalnet/shoal/internal/feature/volumes/volumehome"
 	"github.com/shoalnet/shoal/spec"
 )
 

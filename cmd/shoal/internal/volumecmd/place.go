@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/internal/volumehome"
+	"github.com/shoalnet/shoal/internal/feature/volumes/volumehome"
 	"github.com/shoalnet/shoal/spec"
 )
 

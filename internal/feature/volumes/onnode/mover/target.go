@@ -13,7 +13,7 @@ import (
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/msgio"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/treesync"
+	"github.com/shoalnet/shoal/internal/feature/volumes/treesync"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/shoalnet/shoal/internal/base/msgio"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
-	"github.com/shoalnet/shoal/internal/treesync"
+	"github.com/shoalnet/shoal/internal/feature/volumes/treesync"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )

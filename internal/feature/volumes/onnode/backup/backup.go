@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/treesync"
+	"github.com/shoalnet/shoal/internal/feature/volumes/treesync"
 	"github.com/shoalnet/shoal/runtime/volume"
 )
 

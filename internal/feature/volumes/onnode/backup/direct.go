@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/treesync"
+	"github.com/shoalnet/shoal/internal/feature/volumes/treesync"
 	"github.com/shoalnet/shoal/runtime/volume"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/inodeflags"
+	"github.com/shoalnet/shoal/internal/feature/volumes/inodeflags"
 )
 
 // mounted returns the root of a new, empty file system.
