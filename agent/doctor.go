@@ -6,10 +6,10 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/checks"
 	"github.com/shoalnet/shoal/agent/internal/disk"
-	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/access"
+	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/writers"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 )
@@ -18,7 +18,7 @@ import (
 func machineChecks(cfg Config) []doctor.Check {
 	return []doctor.Check{
 		checks.DataPath(cfg.VIP.Name(), cfg.VIPReason),
-		images.Check(cfg.Images),
+		imagesnode.Check(cfg.Images),
 		checks.Limits,
 		checks.VolumeDisks(cfg.Volumes),
 	}

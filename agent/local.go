@@ -7,7 +7,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
@@ -15,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/kernel/machine"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/runtime/cgroup"
@@ -26,7 +26,7 @@ type localAPI struct{ *Agent }
 // Info tells who this node is.
 func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequest]) (*connect.Response[shoalv1.InfoResponse], error) {
 	resp := &shoalv1.InfoResponse{Version: a.cfg.Version, DataPath: a.cfg.VIP.Name(), DataPathReason: a.cfg.VIPReason, FastPath: a.cfg.FastPath != nil, FastPathReason: fastpath.Reason(a.cfg.FastPath, a.cfg.FastPathReason), DataDir: a.cfg.DataDir, Level: state.Level, LevelBrings: state.Levels[state.Level]}
-	resp.ContainersOk, resp.Containers = images.Health(ctx, a.cfg.Images)
+	resp.ContainersOk, resp.Containers = imagesnode.Health(ctx, a.cfg.Images)
 	resp.Limits, resp.Machine = cgroup.Supported().String(), machine.Describe()
 	if m := a.current(); m != nil {
 		resp.Cluster = m.self.Get().Cluster.ID

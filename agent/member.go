@@ -12,7 +12,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/directory"
 	"github.com/shoalnet/shoal/agent/internal/disk"
-	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/manager"
@@ -33,6 +32,7 @@ import (
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
+	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	lannode "github.com/shoalnet/shoal/internal/feature/lan/onnode"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	multicastnode "github.com/shoalnet/shoal/internal/feature/multicast/onnode"
@@ -112,7 +112,7 @@ type member struct {
 	outside    *backendsnode.Watcher
 	requests   *requestlog.Log
 	traffic    *usage.Traffic
-	images     *images.Keeper
+	images     *imagesnode.Keeper
 	mover      *mover.Mover // nil: the node has no volumes
 	plugins    *plugins.Watcher
 	renewal    *renewal.Renewer

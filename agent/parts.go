@@ -12,7 +12,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/address"
 	"github.com/shoalnet/shoal/agent/internal/claims"
 	"github.com/shoalnet/shoal/agent/internal/directory"
-	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
@@ -32,6 +31,7 @@ import (
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
+	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	lannode "github.com/shoalnet/shoal/internal/feature/lan/onnode"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	multicastnode "github.com/shoalnet/shoal/internal/feature/multicast/onnode"
@@ -213,7 +213,7 @@ func (m *member) buildTasks(id identity.Identity) {
 
 // buildStorage creates the parts that look after images and volumes.
 func (m *member) buildStorage(id identity.Identity) {
-	m.images = images.New(images.Config{
+	m.images = imagesnode.New(imagesnode.Config{
 		Node: id.NodeID, Store: m.cfg.Images, TTL: m.cfg.ImageTTL, Managers: m.client, Dial: m.dial,
 		Manager: func() *control.Manager { return m.manager.Current() }, Solo: func() bool { return m.self.Get().Solo },
 		Changed: m.reports.Wake, Log: m.log,

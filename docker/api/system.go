@@ -21,8 +21,8 @@ import (
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
+	"github.com/shoalnet/shoal/internal/feature/images/registryauth"
 	"github.com/shoalnet/shoal/internal/kernel/machine"
-	"github.com/shoalnet/shoal/internal/registryauth"
 	"github.com/shoalnet/shoal/spec"
 )
 

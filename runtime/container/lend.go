@@ -14,7 +14,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/shoalnet/shoal/internal/imagename"
+	"github.com/shoalnet/shoal/internal/feature/images/imagename"
 	"github.com/shoalnet/shoal/runtime"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
-	"github.com/shoalnet/shoal/internal/imagename"
+	"github.com/shoalnet/shoal/internal/feature/images/imagename"
 )
 
 // labelUntagged is "true" on the name that an image got when it lost its last tag.

@@ -20,7 +20,7 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes/docker/config"
 	"github.com/distribution/reference"
 
-	"github.com/shoalnet/shoal/internal/registryauth"
+	"github.com/shoalnet/shoal/internal/feature/images/registryauth"
 )
 
 // RegistryConfig says how images are fetched.

@@ -8,10 +8,10 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -70,7 +70,7 @@ func (a *Server) committer(ctx context.Context, id string) (runtime.Committer, s
 	if c, ok := a.cfg.Runtime.(runtime.Committer); ok {
 		return c, t, nil
 	}
-	return nil, t, connect.NewError(connect.CodeFailedPrecondition, errors.New(images.NoContainers))
+	return nil, t, connect.NewError(connect.CodeFailedPrecondition, errors.New(imagesnode.NoContainers))
 }
 
 // changesSent are those of one message.

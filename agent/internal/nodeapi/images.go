@@ -12,11 +12,11 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
+	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
@@ -26,7 +26,7 @@ import (
 // imageStore is the node's, or an error for the caller.
 func (a *Server) imageStore() (runtime.Images, error) {
 	if a.cfg.Images == nil {
-		return nil, apierr.Precondition("%s", images.NoContainers)
+		return nil, apierr.Precondition("%s", imagesnode.NoContainers)
 	}
 	return a.cfg.Images, nil
 }
@@ -197,25 +197,27 @@ func (a *Server) ImageResolve(ctx context.Context, req *connect.Request[shoalv1.
 
 // ImageRemove takes an image away.
 func (a *Server) ImageRemove(ctx context.Context, req *connect.Request[shoalv1.ImageRemoveRequest]) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
-	return a.remove(ctx, func(r *images.Remover) (images.Removal, error) { return r.Remove(ctx, req.Msg) })
+	return a.remove(ctx, func(r *imagesnode.Remover) (imagesnode.Removal, error) { return r.Remove(ctx, req.Msg) })
 }
 
 // ImagePrune removes images that no task uses, and that no service needs.
 func (a *Server) ImagePrune(ctx context.Context, req *connect.Request[shoalv1.ImagePruneRequest]) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
 	unused := time.Duration(max(req.Msg.GetUnusedMs(), 0)) * time.Millisecond
-	return a.remove(ctx, func(r *images.Remover) (images.Removal, error) { return r.Prune(ctx, req.Msg.GetAll(), unused, false) })
+	return a.remove(ctx, func(r *imagesnode.Remover) (imagesnode.Removal, error) {
+		return r.Prune(ctx, req.Msg.GetAll(), unused, false)
+	})
 }
 
 // remove makes a removal, and tells the journal and the leader of it.
 func (a *Server) remove(
-	ctx context.Context, do func(*images.Remover) (images.Removal, error),
+	ctx context.Context, do func(*imagesnode.Remover) (imagesnode.Removal, error),
 ) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
 	}
 	before, _ := s.Images(ctx) // the removal meets the same error
-	done, err := do(cmp.Or(a.cfg.Remover, &images.Remover{Store: s}))
+	done, err := do(cmp.Or(a.cfg.Remover, &imagesnode.Remover{Store: s}))
 	if a.recordRemoval(before, done.Gone, done.Stays); err != nil {
 		return nil, imageError(err)
 	}
@@ -304,7 +306,7 @@ func (a *Server) RegistryLogin(
 ) (*connect.Response[shoalv1.RegistryLoginResponse], error) {
 	checker, ok := a.cfg.Images.(runtime.LoginChecker)
 	if !ok {
-		return nil, apierr.Precondition("%s", images.NoContainers)
+		return nil, apierr.Precondition("%s", imagesnode.NoContainers)
 	}
 	return connect.NewResponse(&shoalv1.RegistryLoginResponse{}), imageError(checker.CheckLogin(ctx, req.Msg.GetAuth()))
 }

@@ -12,7 +12,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/agent/internal/images"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/runner"
@@ -20,6 +19,7 @@ import (
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/flows"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
+	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/mover"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/identity"
@@ -58,7 +58,7 @@ type Config struct {
 
 	Images     runtime.Images        // nil: the node runs no containers
 	TellImages func(context.Context) // waits until the leader knows the node's images
-	Remover    *images.Remover       // of Images; nil: the node is in no cluster
+	Remover    *imagesnode.Remover   // of Images; nil: the node is in no cluster
 	Volumes    *volume.Store         // may be nil
 	Mover      *mover.Mover
 

@@ -7,7 +7,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/internal/imagecheck"
+	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 )
 
 // WarnOfCovered warns of a service's mounts that a VOLUME of its image covers, but for the warnings in told. It reports

@@ -6,7 +6,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/internal/imagecheck"
+	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 )
 
 // warnOfImages names the images that services need, and that would leave the cluster with a drained node.

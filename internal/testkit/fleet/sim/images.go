@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/imagename"
+	"github.com/shoalnet/shoal/internal/feature/images/imagename"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 	"github.com/shoalnet/shoal/runtime"
 )

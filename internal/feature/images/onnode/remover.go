@@ -1,4 +1,4 @@
-package images
+package onnode
 
 import (
 	"context"
@@ -11,8 +11,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/internal/imagecheck"
-	"github.com/shoalnet/shoal/internal/imagename"
+	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
+	"github.com/shoalnet/shoal/internal/feature/images/imagename"
 	"github.com/shoalnet/shoal/runtime"
 )
 

@@ -1,4 +1,4 @@
-package images
+package onnode
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/imagecheck"
+	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 )
 

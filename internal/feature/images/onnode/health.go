@@ -1,6 +1,6 @@
-// Package images looks after a node's images. It tells the managers which ones the node has, removes unused ones,
+// Package onnode looks after a node's images. It tells the managers which ones the node has, removes unused ones,
 // and reads images from other nodes.
-package images
+package onnode
 
 import (
 	"context"
