@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"github.com/shoalnet/shoal/agent/internal/canarycount"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/agent/internal/report"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
+	canarynode "github.com/shoalnet/shoal/internal/feature/canary/onnode"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/reconcile"
 )
@@ -19,7 +19,7 @@ func (m *member) reported() report.Node {
 		return m.tasks.Listeners(ownnet.CutOff(m.ctx, m.cfg.examiner(), m.data.View()))
 	}}
 	listeners.Reader, _ = m.cfg.Tracer.(findings.Reader)
-	canaries := &canarycount.Counter{
+	canaries := &canarynode.Counter{
 		Instance: m.cfg.Instance, Assignment: m.assigned.Get, View: m.data.View, Kernel: m.cfg.Requests,
 		Proxy: m.proxy.TaskCounts, Waiting: m.proxy.Waiting,
 	}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/internal/canary"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	canaryleader "github.com/shoalnet/shoal/internal/feature/canary/onleader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -20,7 +20,7 @@ const judgeEvery = time.Second
 
 // judgeCanaries stores the progress of the canaries, and ends those that are to be decided automatically.
 func (m *Manager) judgeCanaries(ctx context.Context) {
-	var watcher canary.Watcher
+	var watcher canaryleader.Watcher
 	m.canaryCounts.Reset()
 	for last := time.Now(); sleep.For(ctx, judgeEvery); {
 		// Time in which this leader was stalled is no time in which it has watched.

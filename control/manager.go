@@ -20,7 +20,6 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
-	"github.com/shoalnet/shoal/control/internal/canary"
 	"github.com/shoalnet/shoal/control/internal/once"
 	"github.com/shoalnet/shoal/control/internal/reach"
 	"github.com/shoalnet/shoal/control/internal/rights"
@@ -30,6 +29,7 @@ import (
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/feature/backends"
 	backendsleader "github.com/shoalnet/shoal/internal/feature/backends/onleader"
+	canaryleader "github.com/shoalnet/shoal/internal/feature/canary/onleader"
 	encryptionleader "github.com/shoalnet/shoal/internal/feature/encryption/onleader"
 	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
 	"github.com/shoalnet/shoal/internal/feature/routes/onleader/routecerts"
@@ -121,7 +121,7 @@ type Manager struct {
 	raft  *raft.Raft
 	store *store
 
-	canaryCounts canary.Tally
+	canaryCounts canaryleader.Tally
 	refusals     budgets // by account of the audit log
 
 	removal sync.RWMutex // keeps removeNode and refreshNode apart

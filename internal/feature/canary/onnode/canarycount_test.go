@@ -1,4 +1,4 @@
-package canarycount
+package onnode
 
 import (
 	"fmt"

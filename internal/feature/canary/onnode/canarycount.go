@@ -1,6 +1,6 @@
-// Package canarycount reports to the leader how the replicas of services with a canary do: the requests that this
+// Package onnode reports to the leader how the replicas of services with a canary do: the requests that this
 // node's proxy has sent to each of them, and the connections of those that run here.
-package canarycount
+package onnode
 
 import (
 	"time"

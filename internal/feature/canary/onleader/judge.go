@@ -1,6 +1,6 @@
-// Package canary compares the two versions of a service for the leader. A [Tally] adds up what the nodes count, and
+// Package onleader compares the two versions of a service for the leader. A [Tally] adds up what the nodes count, and
 // [Judge] decides from the sums whether to promote the canary or to roll it back.
-package canary
+package onleader
 
 import (
 	"fmt"

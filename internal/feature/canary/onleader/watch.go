@@ -1,4 +1,4 @@
-package canary
+package onleader
 
 import (
 	"time"
