@@ -15,16 +15,16 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/address"
 	"github.com/shoalnet/shoal/agent/internal/disk"
-	"github.com/shoalnet/shoal/agent/internal/gate"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/solo"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
+	"github.com/shoalnet/shoal/internal/feature/users/access"
+	usersnode "github.com/shoalnet/shoal/internal/feature/users/onnode"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/cache"
 	"github.com/shoalnet/shoal/internal/node/identity"
@@ -87,7 +87,7 @@ func New(cfg Config) (*Agent, error) {
 	a.unfit = unfit
 	a.metrics = metrics.New(cfg.Version, a.collect, a.log)
 	a.journal = &journal.Journal{}
-	a.cfg.gate = gate.New(gate.Config{
+	a.cfg.gate = usersnode.New(usersnode.Config{
 		Socket: cfg.Socket, Docker: cfg.DockerFor, Log: a.log,
 		Self: a.identity,
 		Manager: func() *control.Manager {

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/shoalnet/shoal/agent/internal/gate"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/fastpath"
@@ -25,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/multicast"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/proxy"
+	usersnode "github.com/shoalnet/shoal/internal/feature/users/onnode"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/internal/node/listen"
 	"github.com/shoalnet/shoal/overlay"
@@ -109,7 +109,7 @@ type Config struct {
 	// DockerFor makes the servers of Docker's API for users, and for tasks whose API is read-only.
 	DockerFor DockerServers
 	// gate is set by New.
-	gate *gate.Gate
+	gate *usersnode.Gate
 	// DockerFindings tells what keeps containers of Docker Engine off the networks; nil: none are served.
 	DockerFindings func() []string
 	// DockerOptional has the agent run without the DockerSocket if it can't listen there.

@@ -4,12 +4,12 @@ import (
 	"context"
 	"sync"
 
-	"github.com/shoalnet/shoal/agent/internal/gate"
+	usersnode "github.com/shoalnet/shoal/internal/feature/users/onnode"
 	"github.com/shoalnet/shoal/internal/node/listen"
 )
 
 // DockerServers make servers of Docker's API.
-type DockerServers = gate.Docker
+type DockerServers = usersnode.Docker
 
 // serveDocker serves Docker's API until ctx ends, with its connections that were taken over.
 func (a *Agent) serveDocker(ctx context.Context, wg *sync.WaitGroup) error {

@@ -15,11 +15,11 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/internal/once"
-	"github.com/shoalnet/shoal/control/internal/rights"
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/access"
-	"github.com/shoalnet/shoal/internal/calls"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
+	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/feature/users/calls"
+	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )

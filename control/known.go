@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/calls"
+	"github.com/shoalnet/shoal/internal/feature/users/calls"
 )
 
 // known is an interceptor that refuses users' calls with fields which this build does

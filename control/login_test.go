@@ -6,7 +6,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/feature/users/access"
 )
 
 func TestManagerWithoutItsStateCallsNoKeyRemoved(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/internal/calls"
+	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/peer"
 )
 

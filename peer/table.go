@@ -3,7 +3,7 @@ package peer
 import (
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/calls"
+	"github.com/shoalnet/shoal/internal/feature/users/calls"
 )
 
 // Rule is what is let in at a path.
@@ -18,7 +18,7 @@ type Rule struct {
 }
 
 // Table says who may call what. What is not in it nobody may. It is made
-// from the declarations in internal/calls.
+// from the declarations in internal/feature/users/calls.
 //
 // A worker may do its own things only: it is the node that is easiest to take,
 // and what it may, its thief may. So users' commands are for managers, as they

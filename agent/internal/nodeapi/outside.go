@@ -3,7 +3,7 @@ package nodeapi
 import (
 	"net/http"
 
-	"github.com/shoalnet/shoal/internal/calls"
+	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/peer"
 )
 

@@ -9,10 +9,10 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/base/ownnames"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/earlier"
+	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/feature/users/access"
 )
 
 // ServeDocker serves Docker's API at a socket until ctx ends, with its connections that were

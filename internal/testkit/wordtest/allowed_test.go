@@ -34,7 +34,7 @@ var allowed = map[string]struct {
 
 	// Replacements of a text that the same function has made, whatever its words are.
 	"cmd/shoal/internal/contexts/link.go":    {1, "a typed error inside of another"},
-	"internal/access/hide.go":                {1, "the text of a cause inside of its message"},
+	"internal/feature/users/access/hide.go":  {1, "the text of a cause inside of its message"},
 	"internal/diagnosis/problems/service.go": {2, "the advice to read the logs"},
 
 	// Layout. With other words, a line is only longer or less smooth.

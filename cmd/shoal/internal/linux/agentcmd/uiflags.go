@@ -11,7 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent"
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/ui"
 )

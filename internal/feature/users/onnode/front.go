@@ -1,4 +1,4 @@
-package gate
+package onnode
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/peer"
 )
 

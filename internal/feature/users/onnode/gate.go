@@ -1,6 +1,6 @@
-// Package gate is where a node learns who makes a call. It lets users in, has the leader check what they do on this
+// Package onnode is where a node learns who makes a call. It lets users in, has the leader check what they do on this
 // node, and tells the leader what happened here, for the audit log.
-package gate
+package onnode
 
 import (
 	"cmp"
@@ -16,8 +16,8 @@ import (
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/internal/access"
-	"github.com/shoalnet/shoal/internal/calls"
+	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"

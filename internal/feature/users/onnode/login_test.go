@@ -1,4 +1,4 @@
-package gate
+package onnode
 
 import (
 	"context"
@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/access"
+	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -12,7 +12,7 @@ type Call struct {
 	// Body limits the request, in bytes. With 0, only the size of each message is limited.
 	Body int64
 	// Role is the lowest role that a user needs. If it is empty, no user may make the call. The role deploy may make
-	// its calls only for its own stacks, which control/internal/rights checks.
+	// its calls only for its own stacks, which internal/feature/users/onleader/rights checks.
 	Role   string
 	Action string // in the audit log
 	Traits Traits

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/calls"
+	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/peer"
 )
 
@@ -21,7 +21,7 @@ func TestEveryCallIsDeclared(t *testing.T) {
 			m := s.Methods().Get(j)
 			path := fmt.Sprintf("/%s/%s", s.FullName(), m.Name())
 			if c := left[path]; c.From == 0 || c.Action == "" {
-				t.Errorf("%s is not declared, so nobody may call it: add it to internal/calls/table.go", path)
+				t.Errorf("%s is not declared, so nobody may call it: add it to internal/feature/users/calls/table.go", path)
 			} else if c.From == calls.Self && m.Input().Fields().ByName("node") == nil {
 				t.Errorf("%s is for the node that its request names, but the request has no field node", path)
 			}

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/calls"
+	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -84,7 +84,7 @@ func TestReviewedFields(t *testing.T) {
 	reviewed := strings.Fields(string(b))
 	for _, name := range names {
 		if !slices.Contains(reviewed, name) {
-			t.Errorf("%s is new: hide it in fields.go or check it in control/internal/rights if it needs that, and "+
+			t.Errorf("%s is new: hide it in fields.go or check it in internal/feature/users/onleader/rights if it needs that, and "+
 				"then run this test with SHOAL_UPDATE=1", name)
 		}
 	}

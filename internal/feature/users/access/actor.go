@@ -1,5 +1,5 @@
 // Package access says who makes a call, which role each call needs, and which fields each role may see and set.
-// The leader applies it: see control/internal/rights.
+// The leader applies it: see internal/feature/users/onleader/rights.
 package access
 
 import (

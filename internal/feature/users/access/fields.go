@@ -12,7 +12,7 @@ type Set int
 // Values of Set.
 const (
 	Admin   Set = iota // only admins
-	Checked            // the role deploy, after control/internal/rights has looked at the value
+	Checked            // the role deploy, after internal/feature/users/onleader/rights has looked at the value
 	Free               // the role deploy
 )
 

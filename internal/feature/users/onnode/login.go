@@ -1,4 +1,4 @@
-package gate
+package onnode
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/internal/access"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/spec"
 )
 
