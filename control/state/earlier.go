@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
-	"github.com/shoalnet/shoal/internal/earlier"
+	"github.com/shoalnet/shoal/internal/feature/upgrade/earlier"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -19,7 +19,7 @@ var portable = []string{
 	"./internal/feature/mesh/waytext",
 	"./internal/base/defaults", "./internal/feature/mesh/distance", "./internal/base/durable", "./internal/diagnosis/findings", "./internal/feature/images/imagecheck", "./internal/base/msgio", "./internal/feature/images/registryauth",
 	"./internal/kernel/reserved", "./internal/base/sleep", "./internal/base/textfile", "./internal/feature/routes/certpem", "./internal/feature/users/access",
-	"./internal/diagnosis/advice", "./internal/earlier/...",
+	"./internal/diagnosis/advice", "./internal/feature/upgrade/earlier/...",
 	"./internal/kernel/machine", "./internal/base/sorted", "./internal/diagnosis/cause/...", "./internal/diagnosis/problems", "./internal/diagnosis/prose",
 	"./control/...", "./ipam", "./internal/base/eventlog", // for snapshots
 	"./internal/feature/routes/routing", "./internal/feature/users/calls", "./internal/base/ownnames", "./internal/feature/volumes/volumehome",

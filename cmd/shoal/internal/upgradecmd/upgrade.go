@@ -12,7 +12,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/earlier/outlook"
+	"github.com/shoalnet/shoal/internal/feature/upgrade/outlook"
 	"github.com/shoalnet/shoal/spec"
 )
 
