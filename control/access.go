@@ -14,43 +14,18 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/internal/once"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
+	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/internal/leader/once"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // This file is where the leader checks each call of a user, and records who changed what.
-
-// An act is one call of the service Control.
-type act struct {
-	actor    access.Actor
-	user     spec.User // zero: the actor has the rights of a node
-	entry    spec.AuditEntry
-	proposed bool // the entry went into the log with a command
-	once     *once.Call
-	private  []state.Private // names that the call's command makes private
-}
-
-type actKey struct{}
-
-// actOf returns the call that a context belongs to, or nil.
-func actOf(ctx context.Context) *act {
-	a, _ := ctx.Value(actKey{}).(*act)
-	return a
-}
-
-// userOf returns the user who makes a call. It is zero for the calls of nodes.
-func userOf(ctx context.Context) spec.User {
-	if a := actOf(ctx); a != nil {
-		return a.user
-	}
-	return spec.User{}
-}
 
 // actorOf returns who makes a call. Only managers can speak for users.
 func (m *Manager) actorOf(ctx context.Context, h http.Header) (a access.Actor) {
@@ -121,12 +96,12 @@ func needsCheck(procedure string, h http.Header) bool {
 func (c checker) run(
 	ctx context.Context, procedure string, h http.Header, request proto.Message, handle access.Handler,
 ) error {
-	a, audited := &act{actor: c.s.m.actorOf(ctx, h)}, false
-	a.entry, audited = access.Entry(a.actor, procedure, request)
+	a, audited := &leader.Act{Actor: c.s.m.actorOf(ctx, h)}, false
+	a.Entry, audited = access.Entry(a.Actor, procedure, request)
 	if err := c.s.m.verify(); err != nil {
 		return err
 	}
-	if u, _ := c.s.m.Login(a.actor); len(u.Quota) > 0 && audited {
+	if u, _ := c.s.m.Login(a.Actor); len(u.Quota) > 0 && audited {
 		done, err := c.turns.Take(ctx, u.ID)
 		if err != nil {
 			return err
@@ -135,23 +110,23 @@ func (c checker) run(
 	}
 	var err error
 	c.s.m.fsm.read(func(st *state.State) {
-		describe(st, &a.entry, request)
+		describe(st, &a.Entry, request)
 		// The first try was checked and recorded. Its object may be gone by now.
-		a.once = once.Begin(st, a.actor, procedure, h, request)
-		a.proposed = a.once.Repeats()
-		if a.user, err = admit(st, a, procedure); err == nil && restricted(a.user, procedure) && !a.once.Repeats() {
-			scope := rights.Of(st, a.user)
-			err = asRPCError(scope.Check(request))
-			a.private, a.entry.Stack = scope.Private(), cmp.Or(a.entry.Stack, stackOfNew(request)) // Check adds labels
+		a.Once = once.Begin(st, a.Actor, procedure, h, request)
+		a.Proposed = a.Once.Repeats()
+		if a.User, err = admit(st, a, procedure); err == nil && restricted(a.User, procedure) && !a.Once.Repeats() {
+			scope := rights.Of(st, a.User)
+			err = leader.AsError(scope.Check(request))
+			a.Private, a.Entry.Stack = scope.Private(), cmp.Or(a.Entry.Stack, stackOfNew(request)) // Check adds labels
 		}
 	})
 	if err == nil {
-		err = handle(context.WithValue(ctx, actKey{}, a), func(m proto.Message) { c.hide(a.user, m) })
+		err = handle(a.With(ctx), func(m proto.Message) { c.hide(a.User, m) })
 	}
-	a.entry.Result, a.entry.Reason = access.Outcome(err)
+	a.Entry.Result, a.Entry.Reason = access.Outcome(err)
 	// Without a leader the call is made again.
-	if !a.proposed && connect.CodeOf(err) != connect.CodeUnavailable && (audited || a.entry.Result == spec.AuditRefused) {
-		if failed := c.s.m.record(ctx, a.entry, request); err == nil {
+	if !a.Proposed && connect.CodeOf(err) != connect.CodeUnavailable && (audited || a.Entry.Result == spec.AuditRefused) {
+		if failed := c.s.m.record(ctx, a.Entry, request); err == nil {
 			return failed // nobody gets a token unrecorded
 		}
 	}
@@ -159,29 +134,21 @@ func (c checker) run(
 }
 
 // admit returns the user of a call, if there is one, or why the user's role may not make the call.
-func admit(st *state.State, a *act, procedure string) (spec.User, error) {
-	if a.actor.User == "" {
+func admit(st *state.State, a *leader.Act, procedure string) (spec.User, error) {
+	if a.Actor.User == "" {
 		return spec.User{}, nil
 	}
-	u, err := login(st, a.actor)
+	u, err := login(st, a.Actor)
 	if err != nil {
 		return u, err
 	}
-	a.entry.User = u.Name
-	return u, access.Admit(u, calls.Of(procedure), a.entry.Action)
+	a.Entry.User = u.Name
+	return u, access.Admit(u, calls.Of(procedure), a.Entry.Action)
 }
 
 // restricted reports whether a user may make a call only for some stacks.
 func restricted(u spec.User, procedure string) bool {
 	return u.Role == spec.RoleDeploy && calls.Of(procedure).Role == spec.RoleDeploy
-}
-
-// asRPCError gives an error of the state its code.
-func asRPCError(err error) error {
-	if _, has := errors.AsType[*connect.Error](err); has || err == nil {
-		return err
-	}
-	return rpcError(err)
 }
 
 // hide removes from an answer what a user may not see.
@@ -208,49 +175,49 @@ func (s *service) Authorize(
 	methods := shoalv1.File_shoal_v1_shoal_proto.Services().ByName("Node").Methods()
 	method := methods.ByName(protoreflect.Name(strings.TrimPrefix(r.Procedure, "/shoal.v1.Node/")))
 	if method == nil || r.GetActor().GetUser() == "" {
-		return nil, invalid(fmt.Errorf("the leader doesn't know the call %.80q of a user: upgrade it", r.Procedure))
+		return nil, leader.Invalid(fmt.Errorf("the leader doesn't know the call %.80q of a user: upgrade it", r.Procedure))
 	}
 	request, err := access.NewRequest(method)
 	if err == nil {
-		err = cmp.Or(proto.Unmarshal(r.Request, request), s.m.verify())
+		err = cmp.Or(proto.Unmarshal(r.Request, request), s.h.Verify())
 	}
 	if err != nil {
 		return nil, err
 	}
-	a, audited := &act{actor: access.ToActor(r.Actor)}, false
-	a.entry, audited = access.Entry(a.actor, r.Procedure, request)
+	a, audited := &leader.Act{Actor: access.ToActor(r.Actor)}, false
+	a.Entry, audited = access.Entry(a.Actor, r.Procedure, request)
 	resp := &shoalv1.AuthorizeResponse{}
-	s.m.fsm.read(func(st *state.State) {
+	s.h.Read(func(st *state.State) {
 		n, _ := st.NodeByID(r.Node)
-		a.entry.Node = n.Name
-		describe(st, &a.entry, request)
+		a.Entry.Node = n.Name
+		describe(st, &a.Entry, request)
 		if logs, ok := request.(*shoalv1.LogsRequest); ok {
-			asOneRefusal(st, &a.entry, logs.Task)
+			asOneRefusal(st, &a.Entry, logs.Task)
 		}
-		if a.user, err = admit(st, a, r.Procedure); err != nil {
+		if a.User, err = admit(st, a, r.Procedure); err != nil {
 			return
 		}
-		if resp.Role = a.user.Role; restricted(a.user, r.Procedure) {
-			scope := rights.Of(st, a.user)
-			err = asRPCError(scope.CheckOnNode(request))
+		if resp.Role = a.User.Role; restricted(a.User, r.Procedure) {
+			scope := rights.Of(st, a.User)
+			err = leader.AsError(scope.CheckOnNode(request))
 			if _, loads := request.(*shoalv1.ImageLoadRequest); loads {
 				resp.Images = scope.Images()
 			}
-		} else if a.user.Role == spec.RoleDeploy {
+		} else if a.User.Role == spec.RoleDeploy {
 			for _, t := range st.TasksOfNode(r.Node) {
-				if ownsService(st, a.user, t.Service) {
+				if ownsService(st, a.User, t.Service) {
 					resp.Services = append(resp.Services, t.Service)
 				}
 			}
 		}
 	})
-	a.entry.Result, a.entry.Reason = access.Outcome(err)
+	a.Entry.Result, a.Entry.Reason = access.Outcome(err)
 	if _, forwards := request.(*shoalv1.ForwardRequest); err == nil && audited && !forwards {
-		a.entry.Result, resp.Entry = spec.AuditStarted, a.entry.ID
+		a.Entry.Result, resp.Entry = spec.AuditStarted, a.Entry.ID
 	}
 	_, reports := request.(*shoalv1.RecordEventRequest) // of another call, whose refusal is recorded
-	if a.user.ID != "" && (audited || a.entry.Result == spec.AuditRefused && !reports) {
-		err = cmp.Or(err, s.m.record(ctx, a.entry, request))
+	if a.User.ID != "" && (audited || a.Entry.Result == spec.AuditRefused && !reports) {
+		err = cmp.Or(err, s.m.record(ctx, a.Entry, request))
 	}
 	return connect.NewResponse(resp), err
 }
@@ -260,7 +227,7 @@ func (s *service) ReadView(
 	ctx context.Context, req *connect.Request[shoalv1.ReadViewRequest],
 ) (*connect.Response[shoalv1.ReadViewResponse], error) {
 	r, has := req.Msg, false
-	if err := s.read(func(st *state.State) error {
+	if err := s.h.Answer(func(st *state.State) error {
 		t, _ := st.TaskByID(r.Task)
 		has = t.Node == r.Node && t.Spec.API == spec.APIReadOnly && !t.Status.State.Ended()
 		return nil

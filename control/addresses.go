@@ -14,6 +14,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -21,7 +22,7 @@ import (
 const releaseTimeout = 20 * time.Second
 
 func (s *service) changeAddress(ctx context.Context, c state.ChangeAddress) (*shoalv1.Address, error) {
-	res, err := s.m.Propose(ctx, state.Command{ChangeAddress: &c})
+	res, err := s.h.Propose(ctx, state.Command{ChangeAddress: &c})
 	if err != nil {
 		return nil, err
 	}
@@ -34,11 +35,11 @@ func (s *service) CreateAddress(
 ) (*connect.Response[shoalv1.CreateAddressResponse], error) {
 	a, err := api.ToAddress(req.Msg.GetAddress())
 	if err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
-	a.ID, a.Created = requestID(a.ID, req.Header()), time.Now().UnixMilli()
-	res, err := s.createOnce(ctx, req.Header(), state.Command{ChangeAddress: &state.ChangeAddress{Create: &a}}, s.m.Propose)
-	if err := s.unlessMade(err, func(st *state.State) bool {
+	a.ID, a.Created = leader.RequestID(a.ID, req.Header()), time.Now().UnixMilli()
+	res, err := s.h.CreateOnce(ctx, req.Header(), state.Command{ChangeAddress: &state.ChangeAddress{Create: &a}}, s.h.Propose)
+	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Address(a.ID)
 		res.Address = &v
 		return err == nil && v.ID == a.ID && v.Name == a.Name
@@ -53,11 +54,11 @@ func (s *service) UpdateAddress(
 	ctx context.Context, req *connect.Request[shoalv1.UpdateAddressRequest],
 ) (*connect.Response[shoalv1.UpdateAddressResponse], error) {
 	if req.Msg.GetAddress() == nil {
-		return nil, invalid(errors.New("update of an address: no settings are given"))
+		return nil, leader.Invalid(errors.New("update of an address: no settings are given"))
 	}
 	a, err := api.ToAddress(req.Msg.GetAddress())
 	if err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	now, err := s.changeAddress(ctx, state.ChangeAddress{Ref: req.Msg.GetRef(), Version: req.Msg.GetVersion(), Update: &a})
 	return connect.NewResponse(&shoalv1.UpdateAddressResponse{Address: now}), err
@@ -93,7 +94,7 @@ func (s *service) RemoveAddress(
 // stillHolds returns the name of a ready node that last reported holding an address, or "".
 func (s *service) stillHolds(address string) (name string) {
 	reports := s.m.holdings.of(address)
-	s.m.fsm.read(func(st *state.State) {
+	s.h.Read(func(st *state.State) {
 		for id, r := range reports {
 			if n, ok := st.NodeByID(id); ok && r.GetHeld() && n.Status == spec.NodeReady {
 				name = n.Name
@@ -107,15 +108,15 @@ func (s *service) stillHolds(address string) (name string) {
 func (s *service) ListAddresses(
 	ctx context.Context, req *connect.Request[shoalv1.ListAddressesRequest],
 ) (*connect.Response[shoalv1.ListAddressesResponse], error) {
-	if err := s.m.awaitReports(ctx, subjects{}); err != nil {
+	if err := s.h.Reports.Await(ctx, leader.Subjects{}); err != nil {
 		return nil, err
 	}
-	return readList(s, req.Msg, s.addressList)
+	return leader.ReadList(s.h, req.Msg, s.addressList)
 }
 
 func (s *service) addressList(st *state.State, req *shoalv1.ListAddressesRequest) (*shoalv1.ListAddressesResponse, error) {
 	resp := &shoalv1.ListAddressesResponse{}
-	list, err := pick(req.GetRefs(), func() []spec.Address {
+	list, err := leader.Pick(req.GetRefs(), func() []spec.Address {
 		return slices.SortedFunc(slices.Values(st.Addresses()), func(a, b spec.Address) int {
 			return cmp.Compare(a.Name, b.Name)
 		})
@@ -127,9 +128,7 @@ func (s *service) addressList(st *state.State, req *shoalv1.ListAddressesRequest
 	for _, a := range list {
 		w := api.Address(a)
 		w.Status = addressStatus(a, nodes, s.m.holdings.of(a.ID), func(node string) bool {
-			s.m.mu.Lock()
-			defer s.m.mu.Unlock()
-			return s.m.applied[node] >= a.Version
+			return s.h.Reports.Applied(node) >= a.Version
 		})
 		w.Status.Services = users[a.Name]
 		resp.Addresses = append(resp.Addresses, w)

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -27,10 +28,10 @@ func (s *service) Adopt(
 ) (*connect.Response[shoalv1.AdoptResponse], error) {
 	r := req.Msg
 	if max(len(r.Tasks), len(r.Networks)) > maxAdopted {
-		return nil, invalid(fmt.Errorf("a node can bring %d containers and as many networks: remove some", maxAdopted))
+		return nil, leader.Invalid(fmt.Errorf("a node can bring %d containers and as many networks: remove some", maxAdopted))
 	}
 	var draft state.Draft
-	err := s.read(func(st *state.State) (err error) {
+	err := s.h.Answer(func(st *state.State) (err error) {
 		n, _ := st.NodeByID(r.Node)
 		if time.Since(time.UnixMilli(n.Created)) > adoptWithin ||
 			slices.ContainsFunc(st.TasksOfNode(r.Node), func(t spec.Task) bool { return t.Service == "" }) {
@@ -44,15 +45,15 @@ func (s *service) Adopt(
 	}
 	st, err := draft.State()
 	if err != nil {
-		return nil, rpcError(err)
+		return nil, leader.Error(err)
 	}
 	commands, err := adoption(st, r)
 	if err != nil {
-		return nil, asRPCError(err)
+		return nil, leader.AsError(err)
 	}
 	resp := &shoalv1.AdoptResponse{}
 	for _, c := range commands { // after a failure the node leaves again, which removes them
-		res, err := s.m.Propose(ctx, c)
+		res, err := s.h.Propose(ctx, c)
 		if err != nil {
 			return nil, err
 		}
@@ -76,12 +77,12 @@ func adoption(st *state.State, r *shoalv1.AdoptRequest) (commands []state.Comman
 	for _, wire := range r.Networks {
 		n, err := api.ToNetwork(wire)
 		if err != nil {
-			return nil, invalid(err)
+			return nil, leader.Invalid(err)
 		}
 		n.Node, n.VNI, n.Version = r.Node, 0, 0
 		if n.OnLAN() || n.ConfigOnly() {
 			// Only admins decide who is on a LAN.
-			return nil, invalid(fmt.Errorf("network %s is for the LAN, and can't come along: remove it with its containers, "+
+			return nil, leader.Invalid(fmt.Errorf("network %s is for the LAN, and can't come along: remove it with its containers, "+
 				"and create it again in the cluster", n.Name))
 		}
 		n.Driver = spec.DriverBridge
@@ -100,10 +101,10 @@ func adoption(st *state.State, r *shoalv1.AdoptRequest) (commands []state.Comman
 	for _, wire := range r.Tasks {
 		c, err := adopted(wire, r.Node, own)
 		if err != nil {
-			return nil, invalid(fmt.Errorf("container %s: %w", wire.GetName(), err))
+			return nil, leader.Invalid(fmt.Errorf("container %s: %w", wire.GetName(), err))
 		}
 		if other := c.Spec.NetworkOf; other != "" && !slices.ContainsFunc(r.Tasks, func(t *shoalv1.Task) bool { return t.Id == other }) {
-			return nil, invalid(fmt.Errorf("container %s: the container whose network it shares is gone", c.Name))
+			return nil, leader.Invalid(fmt.Errorf("container %s: the container whose network it shares is gone", c.Name))
 		}
 		if err := try(state.Command{CreateTask: c}); err != nil {
 			return nil, err

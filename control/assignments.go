@@ -11,6 +11,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -35,7 +36,7 @@ type assigner struct {
 
 // Assignments streams a node's assignment while this manager leads.
 func (s *service) Assignments(ctx context.Context, req *connect.Request[shoalv1.AssignmentsRequest], stream *connect.ServerStream[shoalv1.AssignmentsResponse]) error {
-	term, err := s.m.sureTerm()
+	term, err := s.h.Term()
 	if err != nil {
 		return err
 	}
@@ -45,9 +46,9 @@ func (s *service) Assignments(ctx context.Context, req *connect.Request[shoalv1.
 	for silent := false; ; {
 		changed, listed := s.m.fsm.nextOf(req.Msg.Node)
 		var msg *shoalv1.AssignmentsResponse
-		s.m.fsm.read(func(st *state.State) { msg, err = a.next(st, time.Now()) })
+		s.h.Read(func(st *state.State) { msg, err = a.next(st, time.Now()) })
 		if err != nil {
-			return rpcError(err)
+			return leader.Error(err)
 		}
 		if msg == nil && silent {
 			msg = &shoalv1.AssignmentsResponse{Index: a.sent, Unchanged: true}
@@ -66,7 +67,7 @@ func (s *service) Assignments(ctx context.Context, req *connect.Request[shoalv1.
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-term.Done():
-			return errNotLeader()
+			return leader.NotLeader()
 		case <-changed:
 		case <-listed:
 		case <-listDue:
@@ -91,7 +92,7 @@ func (a *assigner) due(st *state.State, now time.Time) bool {
 	return !now.Before(a.listAt)
 }
 
-// next returns the next message, or nil if none is due.
+// Changed returns the next message, or nil if none is due.
 func (a *assigner) next(st *state.State, now time.Time) (*shoalv1.AssignmentsResponse, error) {
 	if !a.due(st, now) {
 		return nil, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -32,7 +33,7 @@ const (
 // may be a worker, so each command is built here, from the fields that attaching needs.
 func (s *service) ChangeAttached(ctx context.Context, req *connect.Request[shoalv1.ChangeAttachedRequest]) (*connect.Response[shoalv1.ChangeAttachedResponse], error) {
 	c := attachChange{node: req.Msg.GetNode()}
-	if err := s.m.verify(); err != nil {
+	if err := s.h.Verify(); err != nil {
 		return nil, err
 	}
 	if err := s.m.spendAttaching(ctx, c.node); err != nil {
@@ -40,19 +41,19 @@ func (s *service) ChangeAttached(ctx context.Context, req *connect.Request[shoal
 	}
 	var cmd state.Command
 	var err error
-	s.m.fsm.read(func(st *state.State) { cmd, err = c.command(st, req.Msg) })
+	s.h.Read(func(st *state.State) { cmd, err = c.command(st, req.Msg) })
 	if err != nil {
 		if connect.CodeOf(err) == connect.CodeUnknown {
-			err = rpcError(err)
+			err = leader.Error(err)
 		}
 		return nil, err
 	}
 	if c.same {
 		return connect.NewResponse(&shoalv1.ChangeAttachedResponse{Refused: c.refused}), nil
 	}
-	res, err := s.m.Propose(ctx, cmd)
+	res, err := s.h.Propose(ctx, cmd)
 	if made := cmd.CreateTask; made != nil {
-		err = s.unlessMade(err, func(st *state.State) bool {
+		err = s.h.UnlessMade(err, func(st *state.State) bool {
 			t, err := st.AttachedTask(c.node, made.ID)
 			res.Task = &t
 			return err == nil
@@ -68,7 +69,7 @@ func (s *service) ChangeAttached(ctx context.Context, req *connect.Request[shoal
 // spendAttaching takes one change from a node's budget, and waits until there is one. The budget
 // is apart from that of reports, which must not wait for containers.
 func (m *Manager) spendAttaching(ctx context.Context, node string) error {
-	if !m.attaching.budgets.take(ctx, node, attachRate, attachBurst) {
+	if !m.attaching.budgets.Take(ctx, node, attachRate, attachBurst) {
 		return rpcerr.New(connect.CodeResourceExhausted, cause.Errorf(cause.TryAgain, "this node changes more than %d containers a second: try again in a moment", attachRate))
 	}
 	return nil
@@ -97,7 +98,7 @@ func (c *attachChange) command(st *state.State, r *shoalv1.ChangeAttachedRequest
 		cmd.StopTask = &state.StopTask{Ref: r.Remove, Remove: true}
 		_, err = st.AttachedTask(c.node, r.Remove)
 	default:
-		err = invalid(errors.New("the request has no change"))
+		err = leader.Invalid(errors.New("the request has no change"))
 	}
 	return cmd, err
 }
@@ -105,14 +106,14 @@ func (c *attachChange) command(st *state.State, r *shoalv1.ChangeAttachedRequest
 func (c *attachChange) create(st *state.State, r *shoalv1.CreateTaskRequest) (*state.CreateTask, error) {
 	ts := spec.TaskSpec{Owner: toOwner(r.GetSpec().GetOwner()), Labels: spec.AttachedLabels(r.GetSpec().GetLabels()), AutoRemove: true}
 	if !ts.Owner.Foreign() || len(r.GetNetworks()) != 1 || r.GetId() == "" {
-		return nil, invalid(errors.New("an attached container needs an ID, an owner and one network"))
+		return nil, leader.Invalid(errors.New("an attached container needs an ID, an owner and one network"))
 	}
 	ports, err := api.ToPorts(r.GetPorts())
 	if err = errors.Join(err, ts.Validate(), spec.ValidateName("task", r.GetName())); err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	if len(ports) > maxPorts {
-		return nil, invalid(fmt.Errorf("%d published ports: an attached container can have %d", len(ports), maxPorts))
+		return nil, leader.Invalid(fmt.Errorf("%d published ports: an attached container can have %d", len(ports), maxPorts))
 	}
 	if n, _ := st.NodeByID(c.node); n.Status == spec.NodeDown {
 		return nil, connect.NewError(connect.CodeUnavailable, fmt.Errorf("node %s is down: wait until 'shoal node ls' shows it as ready", n.Name))
@@ -134,17 +135,17 @@ func (c *attachChange) attachment(st *state.State, r *shoalv1.NetworkAttachment,
 		return at, err
 	}
 	if len(r.GetAddrs()) > 2 {
-		return at, invalid(errors.New("too many static addresses: give one of each family"))
+		return at, leader.Invalid(errors.New("too many static addresses: give one of each family"))
 	}
 	at.Addrs, err = api.Addrs("address", r.GetAddrs())
 	if err = errors.Join(err, at.ValidateLink()); err != nil {
-		return at, invalid(err)
+		return at, leader.Invalid(err)
 	}
 	if _, err := st.CheckAttachedName(c.node, n.ID, name, ts); err != nil {
 		return at, err
 	}
 	if at.Aliases = c.aliases(st, n.ID, r.GetAliases(), ts); len(c.refused) > 0 {
-		return at, invalid(errors.New(c.refused[0]))
+		return at, leader.Invalid(errors.New(c.refused[0]))
 	}
 	return at, nil
 }
@@ -193,7 +194,7 @@ func (c *attachChange) rename(st *state.State, r *shoalv1.RenameTaskRequest) (*s
 		return nil, err
 	}
 	if err := spec.ValidateName("task", r.GetName()); err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	for _, a := range t.Attachments {
 		if _, err := st.CheckAttachedName(c.node, a.Network, r.GetName(), t.Spec); err != nil {
@@ -211,18 +212,18 @@ func (c *attachChange) update(st *state.State, r *shoalv1.UpdateTaskRequest) (*s
 	}
 	told := r.GetAttached()
 	if err := spec.ValidateOwnerID(told.GetId()); err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	had := t.Spec.Labels
 	t.Spec.Labels = spec.AttachedLabels(told.GetLabels())
-	out := &state.Attached{ID: told.GetId(), Labels: t.Spec.Labels, Unready: clip(told.GetUnready(), maxWord), Unpublish: told.GetUnpublish(), Aliases: map[string][]string{}}
+	out := &state.Attached{ID: told.GetId(), Labels: t.Spec.Labels, Unready: leader.Clip(told.GetUnready(), leader.MaxWord), Unpublish: told.GetUnpublish(), Aliases: map[string][]string{}}
 	for _, a := range t.Attachments {
 		if i := slices.IndexFunc(told.GetNetworks(), func(n *shoalv1.NetworkAttachment) bool { return n.GetNetwork() == a.Network }); i >= 0 {
 			out.Aliases[a.Network] = c.aliases(st, a.Network, told.GetNetworks()[i].GetAliases(), t.Spec)
 		}
 	}
 	if out.DNS, err = api.Addrs("resolver", told.GetDns()[:min(len(told.GetDns()), maxResolvers)]); err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	c.same = t.Spec.Owner.ID == out.ID && t.Unready == out.Unready && maps.Equal(had, out.Labels) && (!out.Unpublish || len(t.Ports) == 0) &&
 		slices.Equal(t.Spec.DNS, out.DNS) && !slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool { return !slices.Equal(a.Aliases, out.Aliases[a.Network]) })

@@ -13,6 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -33,7 +34,7 @@ const (
 type attaching struct {
 	mu      sync.Mutex
 	offered map[netip.Prefix]netip.Addr // the last address, by subnet
-	budgets budgets
+	budgets leader.Budgets
 }
 
 // readUntil calls look after each change of the state, until it returns true or the time is over.
@@ -41,9 +42,9 @@ func (s *service) readUntil(ctx context.Context, limit time.Duration, look func(
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
-		changed, done := s.m.fsm.next(), false
+		changed, done := s.h.Changed(), false
 		var took time.Duration
-		err := s.read(func(st *state.State) (err error) {
+		err := s.h.Answer(func(st *state.State) (err error) {
 			began := time.Now()
 			done, err = look(st)
 			took = time.Since(began)
@@ -124,9 +125,9 @@ func (s *service) OfferAddress(_ context.Context, req *connect.Request[shoalv1.O
 	r, resp := req.Msg, &shoalv1.OfferAddressResponse{}
 	subnet, err := netip.ParsePrefix(r.GetSubnet())
 	if err != nil {
-		return nil, invalid(fmt.Errorf("subnet: %w", err))
+		return nil, leader.Invalid(fmt.Errorf("subnet: %w", err))
 	}
-	err = s.read(func(st *state.State) error {
+	err = s.h.Answer(func(st *state.State) error {
 		n, err := st.Attachable(r.GetNode(), r.GetNetwork())
 		if err != nil {
 			return err

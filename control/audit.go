@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -41,9 +42,9 @@ func accountOf(e spec.AuditEntry) string {
 
 // audited returns a command with the audit entry of the call that proposes it.
 func audited(ctx context.Context, c state.Command, level int) state.Command {
-	if a := actOf(ctx); a != nil && level >= spec.LevelUsers && c.RecordAudit == nil {
-		e := a.entry.Clipped()
-		c.Audit, a.proposed = &state.AuditRecord{Entry: e, Account: accountOf(e)}, true
+	if a := leader.ActOf(ctx); a != nil && level >= spec.LevelUsers && c.RecordAudit == nil {
+		e := a.Entry.Clipped()
+		c.Audit, a.Proposed = &state.AuditRecord{Entry: e, Account: accountOf(e)}, true
 	}
 	return c
 }
@@ -62,7 +63,7 @@ func (m *Manager) record(ctx context.Context, e spec.AuditEntry, request any) er
 		return nil
 	}
 	ctx = context.WithoutCancel(ctx) // a caller who hangs up is recorded, too
-	if e.Result == spec.AuditRefused && !m.refusals.take(ctx, accountOf(e), refusalRate, refusalBurst) {
+	if e.Result == spec.AuditRefused && !m.refusals.Take(ctx, accountOf(e), refusalRate, refusalBurst) {
 		return nil
 	}
 	records := []state.AuditRecord{{Entry: e, Account: accountOf(e)}}
@@ -75,10 +76,10 @@ func (s *service) RecordAudit(
 	ctx context.Context, req *connect.Request[shoalv1.RecordAuditRequest],
 ) (*connect.Response[shoalv1.RecordAuditResponse], error) {
 	if len(req.Msg.Entries) > maxRecorded {
-		return nil, invalid(fmt.Errorf("a node may send %d audit entries at once", maxRecorded))
+		return nil, leader.Invalid(fmt.Errorf("a node may send %d audit entries at once", maxRecorded))
 	}
 	worker, cmd := peer.CallerFrom(ctx).Kind == peer.Worker, &state.RecordAudit{}
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		n, _ := st.NodeByID(req.Msg.Node)
 		for _, in := range req.Msg.Entries {
 			e := api.ToAuditEntry(in)
@@ -103,8 +104,8 @@ func (s *service) RecordAudit(
 		return nil
 	})
 	if err == nil && len(cmd.Entries) > 0 {
-		if err = s.m.spend(ctx, req.Msg.Node); err == nil {
-			_, err = s.m.Propose(ctx, state.Command{RecordAudit: cmd})
+		if err = s.h.Reports.Spend(ctx, req.Msg.Node); err == nil {
+			_, err = s.h.Propose(ctx, state.Command{RecordAudit: cmd})
 		}
 	}
 	return connect.NewResponse(&shoalv1.RecordAuditResponse{}), err
@@ -114,11 +115,11 @@ func (s *service) RecordAudit(
 func (s *service) ListAudit(
 	ctx context.Context, req *connect.Request[shoalv1.ListAuditRequest],
 ) (*connect.Response[shoalv1.ListAuditResponse], error) {
-	r, u, resp := req.Msg, userOf(ctx), &shoalv1.ListAuditResponse{}
-	err := s.read(func(st *state.State) error {
+	r, u, resp := req.Msg, leader.UserOf(ctx), &shoalv1.ListAuditResponse{}
+	err := s.h.Answer(func(st *state.State) error {
 		if st.Level() < spec.LevelUsers {
-			return &levelError{fmt.Errorf("the audit log needs all managers at feature level %d, and the cluster is at "+
-				"level %d: upgrade them", spec.LevelUsers, st.Level())}
+			return leader.TooEarly(fmt.Errorf("the audit log needs all managers at feature level %d, and the cluster is at "+
+				"level %d: upgrade them", spec.LevelUsers, st.Level()))
 		}
 		for _, e := range st.Audit() {
 			sees := u.ID == "" || u.Role == spec.RoleAdmin || e.User == u.Name && e.At >= u.Created || u.Deploys(e.Stack)
@@ -254,7 +255,7 @@ func changedFields(old, next protoreflect.Message) (out []string) {
 }
 
 // refusedChange returns the audit entry for a step of a deploy that a user may not make.
-func refusedChange(st *state.State, a *act, ch *shoalv1.Change, err error) spec.AuditEntry {
+func refusedChange(st *state.State, a *leader.Act, ch *shoalv1.Change, err error) spec.AuditEntry {
 	var request any
 	var call string
 	switch {
@@ -271,9 +272,9 @@ func refusedChange(st *state.State, a *act, ch *shoalv1.Change, err error) spec.
 	default:
 		call, request = "RemoveService", &shoalv1.RemoveServiceRequest{Ref: ch.RemoveService}
 	}
-	e, _ := access.Entry(a.actor, "/shoal.v1.Control/"+call, request)
+	e, _ := access.Entry(a.Actor, "/shoal.v1.Control/"+call, request)
 	describe(st, &e, request)
-	e.User = a.user.Name
+	e.User = a.User.Name
 	e.Result, e.Reason = access.Outcome(err)
 	return e
 }

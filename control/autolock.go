@@ -7,6 +7,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -14,7 +15,7 @@ import (
 func (s *service) SetAutolock(
 	ctx context.Context, req *connect.Request[shoalv1.SetAutolockRequest],
 ) (*connect.Response[shoalv1.SetAutolockResponse], error) {
-	t, _, err := s.trust()
+	t, _, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
@@ -25,7 +26,7 @@ func (s *service) SetAutolock(
 	if req.Msg.On {
 		c.Key = NewUnlockKey()
 	}
-	res, err := s.m.Propose(ctx, noting(c.Key, state.Command{RotateUnlock: c}))
+	res, err := s.h.Propose(ctx, leader.Noting(c.Key, state.Command{RotateUnlock: c}))
 	return connect.NewResponse(&shoalv1.SetAutolockResponse{Key: res.Note}), err
 }
 

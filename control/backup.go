@@ -116,7 +116,7 @@ func ReadSnapshot(b []byte) (SnapshotInfo, *state.State, error) {
 // SaveSnapshot returns all that the managers hold.
 func (s *service) SaveSnapshot(context.Context, *connect.Request[shoalv1.SaveSnapshotRequest]) (*connect.Response[shoalv1.SaveSnapshotResponse], error) {
 	resp := &shoalv1.SaveSnapshotResponse{}
-	err := s.read(func(st *state.State) (err error) {
+	err := s.h.Answer(func(st *state.State) (err error) {
 		if st.Trust() == nil {
 			return connect.NewError(connect.CodeFailedPrecondition, errors.New("the cluster has no CA"))
 		}

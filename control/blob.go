@@ -15,6 +15,7 @@ import (
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/routes/onleader/routecerts"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -31,7 +32,7 @@ func blobKind(s string) (spec.BlobKind, error) {
 	case spec.KindSecret, spec.KindConfig:
 		return k, nil
 	}
-	return "", invalid(fmt.Errorf("kind %q: use %s or %s", s, spec.KindSecret, spec.KindConfig))
+	return "", leader.Invalid(fmt.Errorf("kind %q: use %s or %s", s, spec.KindSecret, spec.KindConfig))
 }
 
 // newBlob returns a secret or config as it is proposed.
@@ -40,18 +41,18 @@ func newBlob(in *shoalv1.Blob, id string) (spec.Blob, error) {
 	b.ID, b.Version, b.Created = id, 0, time.Now().UnixMilli()
 	b.Updated = b.Created
 	if err := b.Validate(); err != nil {
-		return b, invalid(err)
+		return b, leader.Invalid(err)
 	}
 	return b, nil
 }
 
 func (s *service) CreateBlob(ctx context.Context, req *connect.Request[shoalv1.CreateBlobRequest]) (*connect.Response[shoalv1.CreateBlobResponse], error) {
-	b, err := newBlob(req.Msg.Blob, requestID("", req.Header()))
+	b, err := newBlob(req.Msg.Blob, leader.RequestID("", req.Header()))
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.createOnce(ctx, req.Header(), state.Command{CreateBlob: &state.CreateBlob{Blob: b}}, s.m.Propose)
-	if err := s.unlessMade(err, func(st *state.State) bool {
+	res, err := s.h.CreateOnce(ctx, req.Header(), state.Command{CreateBlob: &state.CreateBlob{Blob: b}}, s.h.Propose)
+	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Blob(b.Kind, b.ID)
 		res.Blob = &v
 		return err == nil && v.ID == b.ID && v.Name == b.Name
@@ -66,20 +67,20 @@ func (s *service) UpdateBlob(ctx context.Context, req *connect.Request[shoalv1.U
 	if err != nil {
 		return nil, err
 	}
-	if len(req.Msg.Data) > 0 && !callOf(ctx).Repeats() {
+	if len(req.Msg.Data) > 0 && !leader.CallOf(ctx).Repeats() {
 		var b spec.Blob
-		if err := s.read(func(st *state.State) (err error) { b, err = st.Blob(kind, req.Msg.Ref); return err }); err != nil {
+		if err := s.h.Answer(func(st *state.State) (err error) { b, err = st.Blob(kind, req.Msg.Ref); return err }); err != nil {
 			return nil, err
 		}
 		if subtle.ConstantTimeCompare(b.Data, req.Msg.Data) != 1 {
-			return nil, invalid(fmt.Errorf("only updates to Labels are allowed: the data of %s %s can't be changed here; "+
+			return nil, leader.Invalid(fmt.Errorf("only updates to Labels are allowed: the data of %s %s can't be changed here; "+
 				"use %s or 'shoal stack deploy', or create a new one with another name", kind, b.Name, advice.ReplaceBlob.For(kind, b.Name)))
 		}
 		if maps.Equal(b.Labels, req.Msg.Labels) { // a stack that is deployed again
 			return connect.NewResponse(&shoalv1.UpdateBlobResponse{Blob: shown(b)}), nil
 		}
 	}
-	res, err := s.m.Propose(ctx, state.Command{UpdateBlob: &state.UpdateBlob{Kind: kind, Ref: req.Msg.Ref, Labels: req.Msg.Labels, Updated: time.Now().UnixMilli()}})
+	res, err := s.h.Propose(ctx, state.Command{UpdateBlob: &state.UpdateBlob{Kind: kind, Ref: req.Msg.Ref, Labels: req.Msg.Labels, Updated: time.Now().UnixMilli()}})
 	if err != nil {
 		return nil, err
 	}
@@ -92,14 +93,14 @@ func (s *service) ReplaceBlob(ctx context.Context, req *connect.Request[shoalv1.
 	if err != nil {
 		return nil, err
 	}
-	if first, repeated := firstResult(ctx); repeated {
+	if first, repeated := leader.FirstResult(ctx); repeated {
 		if first.Err != nil {
-			return nil, errorOf(first)
+			return nil, leader.ErrorOf(first)
 		}
 		return connect.NewResponse(&shoalv1.ReplaceBlobResponse{Blob: api.Blob(*first.Blob)}), nil
 	}
 	var is spec.Blob
-	if err := s.read(func(st *state.State) (err error) {
+	if err := s.h.Answer(func(st *state.State) (err error) {
 		if is, err = st.Blob(b.Kind, b.Name); err == nil {
 			b.Name = is.Name
 			b.ID = cmp.Or(st.BlobVersion(b), b.ID)
@@ -108,13 +109,13 @@ func (s *service) ReplaceBlob(ctx context.Context, req *connect.Request[shoalv1.
 	}); err != nil {
 		return nil, err
 	}
-	if s.m.fsm.read(func(st *state.State) { err = routecerts.CheckSecret(st, b) }); err != nil {
-		return nil, invalid(err)
+	if s.h.Read(func(st *state.State) { err = routecerts.CheckSecret(st, b) }); err != nil {
+		return nil, leader.Invalid(err)
 	}
 	if b.ID == is.ID && maps.Equal(b.Labels, is.Labels) {
 		b = is
 	} else if !req.Msg.DryRun {
-		res, err := s.m.Propose(ctx, state.Command{ReplaceBlob: &state.ReplaceBlob{Blob: b}})
+		res, err := s.h.Propose(ctx, state.Command{ReplaceBlob: &state.ReplaceBlob{Blob: b}})
 		if err != nil {
 			return nil, err
 		}
@@ -134,8 +135,8 @@ func (s *service) ListBlobs(_ context.Context, req *connect.Request[shoalv1.List
 		return nil, err
 	}
 	resp := &shoalv1.ListBlobsResponse{}
-	err = s.read(func(st *state.State) error {
-		bs, err := pick(req.Msg.Refs, func() []spec.Blob { return st.Blobs(kind) }, func(ref string) (spec.Blob, error) { return st.Blob(kind, ref) })
+	err = s.h.Answer(func(st *state.State) error {
+		bs, err := leader.Pick(req.Msg.Refs, func() []spec.Blob { return st.Blobs(kind) }, func(ref string) (spec.Blob, error) { return st.Blob(kind, ref) })
 		for _, b := range bs {
 			if req.Header().Get(WithoutDataHeader) != "" {
 				b.Data = nil
@@ -152,14 +153,14 @@ func (s *service) RemoveBlob(ctx context.Context, req *connect.Request[shoalv1.R
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.m.Propose(ctx, state.Command{RemoveBlob: &state.RemoveBlob{Kind: kind, Ref: req.Msg.Ref}})
+	_, err = s.h.Propose(ctx, state.Command{RemoveBlob: &state.RemoveBlob{Kind: kind, Ref: req.Msg.Ref}})
 	return connect.NewResponse(&shoalv1.RemoveBlobResponse{}), err
 }
 
 // TaskBlobs gives a node what its tasks need, and nothing else.
 func (s *service) TaskBlobs(_ context.Context, req *connect.Request[shoalv1.TaskBlobsRequest]) (*connect.Response[shoalv1.TaskBlobsResponse], error) {
 	resp := &shoalv1.TaskBlobsResponse{}
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		bs, err := st.BlobsFor(req.Msg.Node, req.Msg.Ids)
 		for _, b := range bs {
 			resp.Blobs = append(resp.Blobs, api.Blob(b))

@@ -14,6 +14,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -45,7 +46,7 @@ func TestReportsHaveABudget(t *testing.T) {
 		t.Error(err)
 	}
 	wg.Wait()
-	if most := int64(reportBurst + reportRate*time.Since(began).Seconds() + 1); kept.Load() > most || kept.Load() == 0 {
+	if most := int64(leader.ReportBurst + leader.ReportRate*time.Since(began).Seconds() + 1); kept.Load() > most || kept.Load() == 0 {
 		t.Errorf("%d changes in %s, want %d at most", kept.Load(), time.Since(began), most)
 	}
 	// What says nothing new is free: it is the node's sign of life.
@@ -112,12 +113,12 @@ func TestReportsAreBounded(t *testing.T) {
 	}
 	delete(r.Tasks, "nil") // whose state is none
 	for id, x := range r.Tasks {
-		if len(x.Message) > maxSaid+3 || len(x.Health) > maxWord+3 {
+		if len(x.Message) > leader.MaxSaid+3 || len(x.Health) > leader.MaxWord+3 {
 			t.Errorf("%s: a message of %d bytes, a health of %d", id, len(x.Message), len(x.Health))
 		}
 		x.Health = "" // the cluster's level does not have it
 	}
-	if len(r.Platform) > maxWord+3 || len(r.DataPath) > maxWord+3 || len(r.ContainersWhy) > maxSaid+3 {
+	if len(r.Platform) > leader.MaxWord+3 || len(r.DataPath) > leader.MaxWord+3 || len(r.ContainersWhy) > leader.MaxSaid+3 {
 		t.Errorf("%d, %d, %d bytes", len(r.Platform), len(r.DataPath), len(r.ContainersWhy))
 	}
 	if _, err := n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(r)); err != nil {
@@ -144,7 +145,7 @@ func TestReportsDontBringANodeBack(t *testing.T) {
 		})
 	}
 	within(t, time.Minute, "the budget is spent", func() error {
-		if kept.Load() < reportBurst+reportRate {
+		if kept.Load() < leader.ReportBurst+leader.ReportRate {
 			return fmt.Errorf("%d reports", kept.Load())
 		}
 		return nil

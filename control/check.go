@@ -12,21 +12,22 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // CheckChanges applies changes to a copy of the state, by the rules that the log would apply.
 func (s *service) CheckChanges(ctx context.Context, req *connect.Request[shoalv1.CheckChangesRequest]) (*connect.Response[shoalv1.CheckChangesResponse], error) {
 	var draft state.Draft
-	if err := s.read(func(st *state.State) (err error) { draft, err = st.Draft(); return err }); err != nil {
+	if err := s.h.Answer(func(st *state.State) (err error) { draft, err = st.Draft(); return err }); err != nil {
 		return nil, err
 	}
 	st, err := draft.State()
 	if err != nil {
-		return nil, rpcError(err)
+		return nil, leader.Error(err)
 	}
 	resp := &shoalv1.CheckChangesResponse{}
-	quota := newQuotaCheck(st, userOf(ctx))
+	quota := newQuotaCheck(st, leader.UserOf(ctx))
 	for _, ch := range req.Msg.Changes {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -47,7 +48,7 @@ func (s *service) CheckChanges(ctx context.Context, req *connect.Request[shoalv1
 	}
 	if step, refusal := quota.verdict(); refusal != nil {
 		resp.Results[step].Code, resp.Results[step].Error = uint32(refusal.Code()), refusal.Message()
-		_ = s.m.record(ctx, refusedChange(st, actOf(ctx), req.Msg.Changes[step], refusal), nil) // refused either way
+		_ = s.m.record(ctx, refusedChange(st, leader.ActOf(ctx), req.Msg.Changes[step], refusal), nil) // refused either way
 	}
 	return connect.NewResponse(resp), nil
 }
@@ -96,14 +97,14 @@ func (q *quotaCheck) verdict() (step int, refusal *connect.Error) {
 func (s *service) mayChange(
 	ctx context.Context, st *state.State, ch *shoalv1.Change,
 ) (_ []state.Private, warnings []string, _ error) {
-	u := userOf(ctx)
+	u := leader.UserOf(ctx)
 	if u.Role != spec.RoleDeploy {
 		return nil, nil, nil
 	}
 	scope := rights.Of(st, u)
-	err := asRPCError(scope.CheckChange(ch))
+	err := leader.AsError(scope.CheckChange(ch))
 	if connect.CodeOf(err) == connect.CodePermissionDenied {
-		_ = s.m.record(ctx, refusedChange(st, actOf(ctx), ch, err), nil) // the change is refused either way
+		_ = s.m.record(ctx, refusedChange(st, leader.ActOf(ctx), ch, err), nil) // the change is refused either way
 	}
 	return scope.Private(), scope.Warnings(), err
 }
@@ -122,12 +123,12 @@ func (s *service) try(st *state.State, ch *shoalv1.Change, private []state.Priva
 	}
 	cmd = cmd.Stamped(level)
 	if _, err := state.Encode(cmd); err != nil {
-		return rpcError(err)
+		return leader.Error(err)
 	}
 	before := st.Data().Forecast(ch.GetUpdateService().GetName())
 	res := st.Try(cmd)
 	if res.Err != nil {
-		return rpcError(res.Err)
+		return leader.Error(res.Err)
 	}
 	if cmd.UpdateService == nil {
 		return nil
@@ -160,7 +161,7 @@ func (s *service) command(st *state.State, ch *shoalv1.Change) (cmd state.Comman
 	case ch.RemoveService != "":
 		cmd.RemoveService = &state.RemoveService{Ref: ch.RemoveService}
 	default:
-		err = invalid(errors.New("a change to check is empty: set one of its fields"))
+		err = leader.Invalid(errors.New("a change to check is empty: set one of its fields"))
 	}
 	return cmd, err
 }

@@ -296,8 +296,8 @@ func (n *simNode) info() *shoalv1.NodeInfo {
 	return &shoalv1.NodeInfo{Id: n.node.ID, Name: n.node.Name, Role: n.node.Role, Addr: n.node.Addr.String(), ControlPort: int32(n.node.ControlPort), GossipPort: int32(n.node.GossipPort), Level: int32(n.node.Level)}
 }
 
-// leader waits for a leader among those that run.
-func leader(t *testing.T, nodes []*simNode) *simNode {
+// leaderAmong waits for a leader among those that run.
+func leaderAmong(t *testing.T, nodes []*simNode) *simNode {
 	t.Helper()
 	var l *simNode
 	eventually(t, "a leader", func() error {
@@ -406,7 +406,7 @@ func TestClusterElectsReplicatesAndForwards(t *testing.T) {
 	if len(resp.Msg.Nodes) != 4 || len(numbers) != 4 || leaders != 1 {
 		t.Errorf("%d nodes, %d different numbers, %d leaders: want 4, 4, 1", len(resp.Msg.Nodes), len(numbers), leaders)
 	}
-	if n := leader(t, nodes); n != nodes[0] {
+	if n := leaderAmong(t, nodes); n != nodes[0] {
 		t.Errorf("%s leads: the first one had no reason to stop", n.node.Name)
 	}
 }
@@ -415,7 +415,7 @@ func TestClusterElectsReplicatesAndForwards(t *testing.T) {
 // on another node: those acknowledged are there, and writes go on.
 func TestLeaderLossKeepsAcknowledgedWrites(t *testing.T) {
 	nodes := newCluster(t, 3)
-	old := leader(t, nodes)
+	old := leaderAmong(t, nodes)
 	rest := without(nodes, old)
 	client := rest[0]
 
@@ -472,7 +472,7 @@ func TestLeaderLossKeepsAcknowledgedWrites(t *testing.T) {
 // reads, and says why.
 func TestMinorityCommitsNothing(t *testing.T) {
 	nodes := newCluster(t, 3)
-	l := leader(t, nodes)
+	l := leaderAmong(t, nodes)
 	for _, n := range without(nodes, l) {
 		n.stop()
 	}
@@ -499,7 +499,7 @@ func TestRestart(t *testing.T) {
 		want := n.snapshot()
 		n.stop()
 		n.start()
-		leader(t, []*simNode{n})
+		leaderAmong(t, []*simNode{n})
 		alike(t, n)
 		if got := n.snapshot(); !bytes.Equal(got, want) {
 			t.Errorf("%s: the state is\n%s\nwas\n%s", what, got, want)
@@ -548,7 +548,7 @@ func TestReplicationIsNotPipelined(t *testing.T) {
 // logs comes as a snapshot.
 func TestFollowerFarBehindGetsSnapshot(t *testing.T) {
 	nodes := newCluster(t, 3)
-	l := leader(t, nodes)
+	l := leaderAmong(t, nodes)
 	late := without(nodes, l)[0]
 	late.stop()
 	for i := range 8 {
@@ -645,7 +645,7 @@ func (b *lockedBuffer) String() string {
 // TestVotersFollowRoles: raft's voters are the nodes whose role is manager.
 func TestVotersFollowRoles(t *testing.T) {
 	nodes := newCluster(t, 3)
-	l := leader(t, nodes)
+	l := leaderAmong(t, nodes)
 	gone := without(nodes, l)[0]
 	role := spec.RoleWorker
 	if _, err := l.ctl.UpdateNode(testCtx(t), connect.NewRequest(&shoalv1.UpdateNodeRequest{Ref: gone.node.Name, Role: &role})); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 )
 
 // EncryptNetwork begins or cancels the steps that turn a network's encryption on.
@@ -17,10 +18,10 @@ func (s *service) EncryptNetwork(
 	ctx context.Context, req *connect.Request[shoalv1.EncryptNetworkRequest],
 ) (*connect.Response[shoalv1.EncryptNetworkResponse], error) {
 	if req.Msg.GetRef() == "" {
-		return nil, invalid(errors.New("the network is missing: give its name or ID"))
+		return nil, leader.Invalid(errors.New("the network is missing: give its name or ID"))
 	}
 	cmd := &state.Convert{Network: req.Msg.GetRef(), Cancel: req.Msg.GetCancel(), Now: time.Now().UnixMilli()}
-	res, err := s.m.Propose(ctx, state.Command{Convert: cmd})
+	res, err := s.h.Propose(ctx, state.Command{Convert: cmd})
 	if err != nil {
 		return nil, err
 	}
@@ -35,6 +36,6 @@ func (s *service) EncryptNetwork(
 func (s *service) EncryptCluster(
 	ctx context.Context, req *connect.Request[shoalv1.EncryptClusterRequest],
 ) (*connect.Response[shoalv1.EncryptClusterResponse], error) {
-	_, err := s.m.Propose(ctx, state.Command{Convert: &state.Convert{Cancel: req.Msg.GetCancel(), Now: time.Now().UnixMilli()}})
+	_, err := s.h.Propose(ctx, state.Command{Convert: &state.Convert{Cancel: req.Msg.GetCancel(), Now: time.Now().UnixMilli()}})
 	return connect.NewResponse(&shoalv1.EncryptClusterResponse{}), err
 }

@@ -12,6 +12,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -81,9 +82,8 @@ func (m *Manager) keepEncryption(ctx context.Context) {
 			if was = st.Encryption(); !was.On() {
 				return
 			}
-			m.mu.Lock()
-			defer m.mu.Unlock()
-			next, due = nextEncryption(was, st.Nodes(), func(n spec.Node) bool { return m.applied[n.ID] >= st.UrgentIndex(n.ID) }, time.Now())
+			settled := func(n spec.Node) bool { return m.host.Reports.Applied(n.ID) >= st.UrgentIndex(n.ID) }
+			next, due = nextEncryption(was, st.Nodes(), settled, time.Now())
 		})
 		if !due {
 			continue
@@ -101,7 +101,7 @@ func (m *Manager) keepEncryption(ctx context.Context) {
 func (m *Manager) withEncryption(n spec.Node, r *shoalv1.ReportRequest) spec.Node {
 	had := n.EncryptionKeys
 	n.Encrypts, n.EncryptsWhy, n.EncryptionKeys = false, "", nil
-	if m.level() < 6 {
+	if m.host.Level() < 6 {
 		return n
 	}
 	keys := api.ToEncryptionKeys(r.EncryptionKeys)
@@ -118,7 +118,7 @@ func (m *Manager) withEncryption(n spec.Node, r *shoalv1.ReportRequest) spec.Nod
 func (s *service) RotateEncryption(ctx context.Context, req *connect.Request[shoalv1.RotateEncryptionRequest]) (*connect.Response[shoalv1.RotateEncryptionResponse], error) {
 	var e spec.Encryption
 	var nodes []spec.Node
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		e, nodes = st.Encryption(), st.Nodes()
 		return nil
 	})
@@ -129,8 +129,8 @@ func (s *service) RotateEncryption(ctx context.Context, req *connect.Request[sho
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("the mesh encrypts all networks, so they have "+
 			"no keys to rotate: its sessions get new keys every two minutes"))
 	}
-	if first, repeated := firstResult(ctx); first.Err != nil {
-		return nil, errorOf(first)
+	if first, repeated := leader.FirstResult(ctx); first.Err != nil {
+		return nil, leader.ErrorOf(first)
 	} else if !req.Msg.Look && !repeated {
 		was := e
 		if e.Keep < e.Newest {
@@ -138,7 +138,7 @@ func (s *service) RotateEncryption(ctx context.Context, req *connect.Request[sho
 			return nil, connect.NewError(connect.CodeFailedPrecondition, errRotating(e))
 		}
 		e.Newest, e.Since = e.Newest+1, time.Now().UnixMilli()
-		if _, err := s.m.Propose(ctx, state.Command{SetEncryption: &state.SetEncryption{Was: was, Next: e}}); err != nil {
+		if _, err := s.h.Propose(ctx, state.Command{SetEncryption: &state.SetEncryption{Was: was, Next: e}}); err != nil {
 			return nil, err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 )
 
 func wireEvents(events []state.Event) (out []*shoalv1.Event) {
@@ -20,7 +21,7 @@ func wireEvents(events []state.Event) (out []*shoalv1.Event) {
 // Events streams what happens, until the client has enough or another manager leads. Every manager remembers the
 // events of what it has applied since its start.
 func (s *service) Events(ctx context.Context, req *connect.Request[shoalv1.EventsRequest], stream *connect.ServerStream[shoalv1.Event]) error {
-	term, err := s.m.sureTerm()
+	term, err := s.h.Term()
 	if err != nil {
 		return err
 	}
@@ -28,7 +29,7 @@ func (s *service) Events(ctx context.Context, req *connect.Request[shoalv1.Event
 	defer cancel()
 	defer context.AfterFunc(term, cancel)()
 	if err = s.m.fsm.events.Stream(ctx, req.Msg, stream.Send); err != nil && term.Err() != nil {
-		return errNotLeader()
+		return leader.NotLeader()
 	}
 	return err
 }

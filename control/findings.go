@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -24,8 +25,8 @@ func (m *Manager) finds(node string, reported map[string]*findings.Finding) {
 		now = map[string]*findings.Finding{}
 	}
 	for id, f := range reported {
-		if f != nil && len(now) < findings.MaxReported && len(id) <= maxFault {
-			now[id] = &findings.Finding{Kind: clip(f.Kind, maxFault), Message: clip(f.Message, maxFault), Hint: clip(f.Hint, maxFault), Target: clip(f.Target, maxFault), Early: f.Early, NoSocket: f.NoSocket}
+		if f != nil && len(now) < findings.MaxReported && len(id) <= leader.MaxFault {
+			now[id] = &findings.Finding{Kind: leader.Clip(f.Kind, leader.MaxFault), Message: leader.Clip(f.Message, leader.MaxFault), Hint: leader.Clip(f.Hint, leader.MaxFault), Target: leader.Clip(f.Target, leader.MaxFault), Early: f.Early, NoSocket: f.NoSocket}
 		}
 	}
 	m.mu.Lock()
@@ -36,7 +37,7 @@ func (m *Manager) finds(node string, reported map[string]*findings.Finding) {
 	if m.findings[node] = now; now == nil {
 		delete(m.findings, node)
 	}
-	m.tidings.ring()
+	m.host.Reports.TellNews()
 }
 
 // findingOf returns what a task's own node has found about it; nil: nothing.

@@ -27,17 +27,12 @@ import (
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/internal/feature/users/calls"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 
 const (
-	// notLeaderHeader marks an answer that says "ask another": nothing was done.
-	notLeaderHeader = "Shoal-Not-Leader"
-	// requestHeader is the ID of what a call is to create: made twice, it creates one. A change that has it
-	// may be sent again.
-	requestHeader = "Shoal-Request"
-
 	leaderWait    = 10 * time.Second       // default of ForwarderConfig.Wait
 	leaderRetry   = 100 * time.Millisecond // between looks
 	leaderTimeout = time.Second            // for one manager's answer
@@ -79,9 +74,9 @@ type Forwarder struct {
 	mu       sync.Mutex
 	manager  *Manager
 	handler  http.Handler
-	leader   string // last known, HOST:PORT
-	found    string // by the last search; leader may be forgotten since
-	replaced bell   // rings when found changes, and when a new leader calls
+	leader   string      // last known, HOST:PORT
+	found    string      // by the last search; leader may be forgotten since
+	replaced leader.Bell // rings when found changes, and when a new leader calls
 
 	// tenure ends when found changes, and with it the calls that wait for an earlier leader.
 	tenure    context.Context
@@ -96,7 +91,7 @@ func NewForwarder(cfg ForwarderConfig) *Forwarder {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	f := &Forwarder{cfg: cfg, client: cfg.Peer.Managers(), patient: cfg.Peer.PatientManagers(), replaced: make(bell),
+	f := &Forwarder{cfg: cfg, client: cfg.Peer.Managers(), patient: cfg.Peer.PatientManagers(), replaced: make(leader.Bell),
 		attaching: make(chan struct{}, maxAttachCalls)}
 	f.tenure, f.endTenure = context.WithCancel(context.Background())
 	return f
@@ -130,8 +125,8 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case caller.Kind == peer.Worker || caller.Kind == peer.Manager:
 		if m == nil || !m.IsLeader() {
-			w.Header().Set(notLeaderHeader, "1")
-			_ = connect.NewErrorWriter().Write(w, r, errNotLeader())
+			w.Header().Set(leader.NotLeaderHeader, "1")
+			_ = connect.NewErrorWriter().Write(w, r, leader.NotLeader())
 			return
 		}
 		h.ServeHTTP(w, r)
@@ -177,13 +172,13 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	r.Header.Del(requestHeader)
+	r.Header.Del(leader.RequestHeader)
 	changes := calls.Changes(r.URL.Path)
 	if changes && r.Header.Get(peer.OnceHeader) == "" { // an older client sends none
 		r.Header.Set(peer.OnceHeader, rand.Text())
 	}
-	if calls.Of(r.URL.Path).Has(calls.Creates) || changes && m != nil && m.level() >= calls.OnceLevel {
-		r.Header.Set(requestHeader, spec.NewID())
+	if calls.Of(r.URL.Path).Has(calls.Creates) || changes && m != nil && m.host.Level() >= calls.OnceLevel {
+		r.Header.Set(leader.RequestHeader, spec.NewID())
 	}
 	start := time.Now()
 	var last, open error // open: why nobody knows whether an earlier try was carried out
@@ -233,7 +228,7 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		sleep.For(r.Context(), f.patience(leaderRetry))
 	}
 	if open != nil && !calls.Of(r.URL.Path).Has(calls.NodeRetries) {
-		_ = connect.NewErrorWriter().Write(w, r, errLeftOpen(open))
+		_ = connect.NewErrorWriter().Write(w, r, leader.LeftOpen(open))
 		return
 	}
 	msg := fmt.Errorf("the cluster has no leader: check that most managers are running and can reach each other")
@@ -293,7 +288,7 @@ func (f *Forwarder) Replaced() <-chan struct{} {
 type answer http.Header
 
 func (a answer) wrongToken() bool {
-	for _, k := range []string{wrongTokenHeader, "Trailer-" + wrongTokenHeader, http.TrailerPrefix + wrongTokenHeader} {
+	for _, k := range []string{leader.WrongTokenHeader, "Trailer-" + leader.WrongTokenHeader, http.TrailerPrefix + leader.WrongTokenHeader} {
 		if http.Header(a).Get(k) != "" {
 			return true
 		}
@@ -312,7 +307,7 @@ type leaderWriter struct {
 func (w *leaderWriter) WriteHeader(code int) {
 	if !w.begun {
 		w.begun, w.open = true, w.again && w.Header().Get(peer.LeftOpenHeader) != ""
-		w.refused = w.open || w.Header().Get(notLeaderHeader) != ""
+		w.refused = w.open || w.Header().Get(leader.NotLeaderHeader) != ""
 	}
 	if !w.refused {
 		w.ResponseWriter.WriteHeader(code)
@@ -352,7 +347,7 @@ func (f *Forwarder) follow(leader string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.found != leader {
-		f.replaced.ring()
+		f.replaced.Ring()
 		f.endTenure()
 		f.tenure, f.endTenure = context.WithCancel(context.Background())
 	}
@@ -372,7 +367,7 @@ func (f *Forwarder) hearHerald(r *http.Request) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.replaced.ring() // Raft tells a manager where the leader is
+	f.replaced.Ring() // Raft tells a manager where the leader is
 }
 
 // whenFound calls replaced once a node without a manager follows another leader than the one at addr, unless stop
@@ -541,19 +536,7 @@ func (f *Forwarder) askLeader(ctx context.Context, addr string) (string, error) 
 
 // again tells whether a call whose end is not known may be made again.
 func again(r *http.Request) bool {
-	return calls.Of(r.URL.Path).Has(calls.NodeRetries) || r.Header.Get(requestHeader) != ""
-}
-
-// requestID is the ID of what a call is to create: the one that its client chose, to be
-// able to ask again even when its own agent has ended, else the forwarder's.
-func requestID(asked string, h http.Header) string {
-	if spec.IsID(asked) {
-		return asked
-	}
-	if id := h.Get(requestHeader); spec.IsID(id) {
-		return id
-	}
-	return spec.NewID()
+	return calls.Of(r.URL.Path).Has(calls.NodeRetries) || r.Header.Get(leader.RequestHeader) != ""
 }
 
 // lostError is a call that was sent, and whose answer was lost.
@@ -615,7 +598,7 @@ func (f *Forwarder) forward(w http.ResponseWriter, r *http.Request, addr string,
 		return true, nil
 	}
 	defer resp.Body.Close()
-	if resp.Header.Get(notLeaderHeader) != "" {
+	if resp.Header.Get(leader.NotLeaderHeader) != "" {
 		return false, fmt.Errorf("manager %s is not the leader", addr)
 	}
 	if resp.Header.Get(peer.LeftOpenHeader) != "" && again(r) {

@@ -19,6 +19,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -54,8 +55,8 @@ func newAsker(t *testing.T) *simNode {
 }
 
 func notLeader(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set(notLeaderHeader, "1")
-	_ = connect.NewErrorWriter().Write(w, r, errNotLeader())
+	w.Header().Set(leader.NotLeaderHeader, "1")
+	_ = connect.NewErrorWriter().Write(w, r, leader.NotLeader())
 }
 
 // TestForwarderWithoutLeader: with nobody to ask, the answer comes after the
@@ -375,7 +376,7 @@ func TestForwarderLostCreation(t *testing.T) {
 				real.ServeHTTP(httptest.NewRecorder(), r)
 				panic(http.ErrAbortHandler)
 			case 2:
-				_ = connect.NewErrorWriter().Write(w, r, errLeftOpen(raft.ErrLeadershipLost))
+				_ = connect.NewErrorWriter().Write(w, r, leader.LeftOpen(raft.ErrLeadershipLost))
 			default:
 				real.ServeHTTP(w, r)
 			}
@@ -413,22 +414,22 @@ func TestForwarderLostCreation(t *testing.T) {
 
 func TestAJoinOutlastsAChangeOfTheLeader(t *testing.T) {
 	t.Parallel()
-	leader := newCluster(t, 1)[0]
+	first := newCluster(t, 1)[0]
 	var calls atomic.Int32
-	handler := leader.mgr.Handler()
-	leader.fwd.mu.Lock()
-	leader.fwd.handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	handler := first.mgr.Handler()
+	first.fwd.mu.Lock()
+	first.fwd.handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if calls.Add(1) > 1 {
 			handler.ServeHTTP(w, r)
 			return
 		}
 		handler.ServeHTTP(httptest.NewRecorder(), r)
-		_ = connect.NewErrorWriter().Write(w, r, errLeftOpen(raft.ErrLeadershipLost))
+		_ = connect.NewErrorWriter().Write(w, r, leader.LeftOpen(raft.ErrLeadershipLost))
 	})
-	leader.fwd.mu.Unlock()
+	first.fwd.mu.Unlock()
 	worker := newNode(t, "worker", spec.RoleWorker)
 	worker.start()
-	if got := join(t, leader, worker).GetNode().GetNumber(); got != 2 || calls.Load() != 2 {
+	if got := join(t, first, worker).GetNode().GetNumber(); got != 2 || calls.Load() != 2 {
 		t.Errorf("the second node has number %d after %d calls", got, calls.Load())
 	}
 }
@@ -476,7 +477,7 @@ func TestForwarderLoopProtection(t *testing.T) {
 	}
 	defer resp.Body.Close()
 	body, _ := io.ReadAll(resp.Body)
-	if resp.Header.Get(notLeaderHeader) == "" || resp.StatusCode != http.StatusServiceUnavailable {
+	if resp.Header.Get(leader.NotLeaderHeader) == "" || resp.StatusCode != http.StatusServiceUnavailable {
 		t.Errorf("a call by another node: %s %s", resp.Status, body)
 	}
 	// Nor does it know the leader.
@@ -582,13 +583,13 @@ func TestForwarderBigRequest(t *testing.T) {
 func TestForwarderLeaderLosesItself(t *testing.T) {
 	t.Parallel()
 	nodes := newCluster(t, 3)
-	l := leader(t, nodes)
+	l := leaderAmong(t, nodes)
 	stop := make(chan struct{})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		for i := range 4 {
-			cur := leader(t, nodes)
+			cur := leaderAmong(t, nodes)
 			_ = cur.mgr.raft.LeadershipTransfer().Error()
 			select {
 			case <-stop:

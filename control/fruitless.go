@@ -29,7 +29,7 @@ func (s *fruitless) recent(now time.Time, managers []string) (silent []string, o
 	return s.silent, slices.Equal(managers, s.asked) && now.Sub(s.last) < min(s.last.Sub(s.first)/searchPauseShare, maxSearchPause)
 }
 
-// note takes the result of a search.
+// Note takes the result of a search.
 func (s *fruitless) note(now time.Time, leader string, asked, silent []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

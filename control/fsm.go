@@ -16,6 +16,7 @@ import (
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/eventlog"
+	"github.com/shoalnet/shoal/internal/leader"
 )
 
 // fsm is raft's view of the state. Readers take the lock for reading.
@@ -23,26 +24,26 @@ type fsm struct {
 	log    *slog.Logger
 	events eventlog.Log
 
-	created creations
+	created leader.Creations
 	logins  loginNews
 
 	mu      sync.RWMutex
 	st      *state.State
-	changed bell  // of each change
-	stuck   error // why nothing more is applied; nil: all is
-	level   error // why the last snapshot could not be restored: it is of a newer version
+	changed leader.Bell // of each change
+	stuck   error       // why nothing more is applied; nil: all is
+	level   error       // why the last snapshot could not be restored: it is of a newer version
 
 	// roles is read for each of Raft's heartbeats, which must not wait for mu; nil: no command yet.
 	roles atomic.Pointer[roles]
 
-	assignedMu sync.Mutex      // taken after mu
-	assigned   map[string]bell // by node, of a change of its assignment
-	listed     bell            // of a change of the list of nodes
+	assignedMu sync.Mutex             // taken after mu
+	assigned   map[string]leader.Bell // by node, of a change of its assignment
+	listed     leader.Bell            // of a change of the list of nodes
 }
 
 func newFSM(log *slog.Logger) *fsm {
-	return &fsm{log: log, created: newCreations(), logins: loginNews{changed: make(bell)}, st: state.New(),
-		changed: make(bell), listed: make(bell), assigned: map[string]bell{}}
+	return &fsm{log: log, created: leader.NewCreations(), logins: loginNews{changed: make(leader.Bell)}, st: state.New(),
+		changed: make(leader.Bell), listed: make(leader.Bell), assigned: map[string]leader.Bell{}}
 }
 
 // roles are those of the nodes at an index, by ID.
@@ -62,14 +63,14 @@ func (f *fsm) noteRoles(changed bool) {
 	f.roles.Store(next)
 }
 
-// read calls fn with the state, which fn must not keep.
+// Answer calls fn with the state, which fn must not keep.
 func (f *fsm) read(fn func(*state.State)) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	fn(f.st)
 }
 
-// next is closed at the next change. Take it before reading what may change.
+// Changed is closed at the next change. Take it before reading what may change.
 func (f *fsm) next() <-chan struct{} {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -83,7 +84,7 @@ func (f *fsm) nextOf(node string) (urgent, listed <-chan struct{}) {
 	defer f.assignedMu.Unlock()
 	b, ok := f.assigned[node]
 	if !ok {
-		b = make(bell)
+		b = make(leader.Bell)
 		f.assigned[node] = b
 	}
 	return b, f.listed
@@ -94,7 +95,7 @@ func (f *fsm) tell(e state.Effect) {
 	f.assignedMu.Lock()
 	defer f.assignedMu.Unlock()
 	if e.Listed {
-		f.listed.ring()
+		f.listed.Ring()
 	}
 	if e.All {
 		e.Nodes = slices.Collect(maps.Keys(f.assigned))
@@ -155,7 +156,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		return state.Result{Err: f.stuck}
 	}
 	r := f.st.Apply(l.Index, cmd)
-	f.created.note(cmd, r)
+	f.created.Note(cmd, r)
 	f.noteRoles(f.st.Effect().Listed)
 	at := l.AppendedAt
 	if at.IsZero() {
@@ -165,7 +166,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if r.Err == nil {
 		// A refused command changed nothing: whoever waits for what it was
 		// refused for would be woken by its own trying.
-		f.changed.ring()
+		f.changed.Ring()
 		f.tell(f.st.Effect())
 	}
 	if r.User != nil {
@@ -206,7 +207,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	}
 	f.st, f.stuck, f.level = st, nil, nil
 	f.noteRoles(true)
-	f.changed.ring()
+	f.changed.Ring()
 	f.logins.ring()
 	f.tell(state.Effect{All: true})
 	return nil

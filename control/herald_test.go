@@ -12,6 +12,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -41,7 +42,7 @@ func leadAnew(t *testing.T, firstReports time.Duration) (n, w, other *simNode) {
 	n.stop()
 	n.tune.LargeAbove, n.tune.FirstReports = 1, firstReports
 	n.start()
-	leader(t, []*simNode{n})
+	leaderAmong(t, []*simNode{n})
 	return n, w, other
 }
 
@@ -64,7 +65,7 @@ func TestNewLeaderCallsNodesWithNews(t *testing.T) {
 			waiting := make(chan struct{}, 1)
 			var old string
 			old = fakeManager(t, func() string { return old }, func(_ http.ResponseWriter, r *http.Request) {
-				wake(waiting)
+				leader.Wake(waiting)
 				<-r.Context().Done()
 			})
 			w.sees = []string{old}

@@ -11,6 +11,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -40,7 +41,7 @@ type handover struct {
 	held    bool
 }
 
-// note keeps a node's report, and returns what the node has taken or released. The first report to a new leader tells
+// Note keeps a node's report, and returns what the node has taken or released. The first report to a new leader tells
 // of no change. differs reports whether anything in the report is new.
 func (h *holdings) note(node string, states []*shoalv1.AddressState, now time.Time) (changes []handover, differs bool) {
 	h.mu.Lock()
@@ -51,10 +52,10 @@ func (h *holdings) note(node string, states []*shoalv1.AddressState, now time.Ti
 	before, reported := h.nodes[node]
 	var next map[string]holding
 	for _, s := range states[:min(len(states), spec.MaxAddresses)] {
-		if s == nil || len(s.GetId()) > maxWord {
+		if s == nil || len(s.GetId()) > leader.MaxWord {
 			continue
 		}
-		s.Why = clip(s.GetWhy(), maxFault)
+		s.Why = leader.Clip(s.GetWhy(), leader.MaxFault)
 		was := before[s.GetId()]
 		is := holding{AddressState: s, heard: now, taken: was.taken}
 		if s.GetHeld() != was.GetHeld() {
@@ -92,7 +93,7 @@ func (m *Manager) hearAddresses(n spec.Node, states []*shoalv1.AddressState) {
 	now := time.Now()
 	changes, differs := m.holdings.note(n.ID, states, now)
 	if differs {
-		defer m.tellNews()
+		defer m.host.Reports.TellNews()
 	}
 	for _, c := range changes {
 		var a spec.Address

@@ -109,7 +109,7 @@ func (s *service) CheckImages(
 	_ context.Context, req *connect.Request[shoalv1.CheckImagesRequest],
 ) (*connect.Response[shoalv1.CheckImagesResponse], error) {
 	var all imageNeeds
-	if err := s.read(func(st *state.State) error { all = imageNeedsOf(st, req.Msg.GetNode()); return nil }); err != nil {
+	if err := s.h.Answer(func(st *state.State) error { all = imageNeedsOf(st, req.Msg.GetNode()); return nil }); err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(all.among(req.Msg.GetKeys())), nil
@@ -144,12 +144,10 @@ func (s *service) ListImageNeeds(
 ) (*connect.Response[shoalv1.ListImageNeedsResponse], error) {
 	var all imageNeeds
 	var nodes []spec.Node
-	if err := s.read(func(st *state.State) error { all, nodes = imageNeedsOf(st, ""), st.Nodes(); return nil }); err != nil {
+	if err := s.h.Answer(func(st *state.State) error { all, nodes = imageNeedsOf(st, ""), st.Nodes(); return nil }); err != nil {
 		return nil, err
 	}
-	s.m.mu.Lock()
-	told := s.m.began.Add(imagesTold)
-	s.m.mu.Unlock()
+	told := s.h.Reports.Began().Add(imagesTold)
 	if len(all) > 0 && !sleep.For(ctx, time.Until(told)) { // the nodes tell a new leader of their images within a moment
 		return nil, ctx.Err()
 	}

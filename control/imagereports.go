@@ -8,6 +8,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 )
 
 // imageReports takes the nodes' word on the images that they get for pending tasks.
@@ -25,9 +26,9 @@ func (h imageReports) hear(ctx context.Context, r *shoalv1.SyncVolumesRequest) e
 		}
 		cmd := &state.ReportImage{Node: r.GetNode(), Task: f.Task, Now: time.Now().UnixMilli()}
 		if step := r.GetSteps()[i]; step.GetResult() != state.StepCopied {
-			cmd.Failure = cmp.Or(cut(step.GetMessage(), maxSaid), "its node can't get the image")
+			cmd.Failure = cmp.Or(leader.Cut(step.GetMessage(), leader.MaxSaid), "its node can't get the image")
 		}
-		if err := h.m.spend(ctx, r.GetNode()); err != nil {
+		if err := h.m.host.Reports.Spend(ctx, r.GetNode()); err != nil {
 			return err
 		}
 		if _, err := h.m.Propose(ctx, state.Command{ReportImage: cmd}); err != nil {

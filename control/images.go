@@ -14,6 +14,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -129,7 +130,7 @@ func (s *service) FindImage(ctx context.Context, req *connect.Request[shoalv1.Fi
 	user := peer.CallerFrom(ctx).Kind&peer.Users != 0
 	var nodes []spec.Node
 	may, login := user, user && r.Reader != "" // which only a user's command names
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		nodes = st.Nodes()
 		if st.RoleOf(reader) == "" {
 			return &state.NotFoundError{Kind: "node", Ref: reader}
@@ -163,11 +164,9 @@ func (s *service) FindImage(ctx context.Context, req *connect.Request[shoalv1.Fi
 	var f found
 	for { // the nodes tell a new leader of their images within a moment
 		if f, err = s.m.findImage(r.Image, nodes); err != nil {
-			return nil, invalid(err)
+			return nil, leader.Invalid(err)
 		}
-		s.m.mu.Lock()
-		known := time.Since(s.m.began) > imagesTold
-		s.m.mu.Unlock()
+		known := time.Since(s.h.Reports.Began()) > imagesTold
 		if known || len(f.nodes) > 0 || !sleep.For(ctx, 50*time.Millisecond) {
 			break
 		}

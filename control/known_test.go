@@ -22,7 +22,7 @@ func ofTheFuture(m protoreflect.Message) {
 func TestUnknownFields(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, 1)[0]
-	leader(t, []*simNode{n})
+	leaderAmong(t, []*simNode{n})
 	create := &shoalv1.CreateServiceRequest{Spec: &shoalv1.ServiceSpec{Name: "web", Replicas: 1, Task: &shoalv1.TaskSpec{Command: []string{"x"}}}}
 	ofTheFuture(create.Spec.Task.ProtoReflect())
 	_, err := n.ctl.CreateService(testCtx(t), connect.NewRequest(create))

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -23,7 +24,7 @@ type lanReports struct{ m *Manager }
 // hear stores a node's report, if that is new.
 func (l lanReports) hear(ctx context.Context, node string, r *shoalv1.LANReport) error {
 	m := l.m
-	if r == nil || m.level() < spec.LevelLAN {
+	if r == nil || m.host.Level() < spec.LevelLAN {
 		return nil
 	}
 	cmd := &state.ReportLAN{Node: node}
@@ -43,7 +44,7 @@ func (l lanReports) hear(ctx context.Context, node string, r *shoalv1.LANReport)
 	if !news {
 		return nil
 	}
-	if err := m.spend(ctx, node); err != nil {
+	if err := m.host.Reports.Spend(ctx, node); err != nil {
 		return err
 	}
 	_, err := m.Propose(ctx, state.Command{ReportLAN: cmd})
@@ -69,16 +70,16 @@ func (s *service) ConfigureNetwork(ctx context.Context, req *connect.Request[sho
 ) (*connect.Response[shoalv1.ConfigureNetworkResponse], error) {
 	node, create := req.Msg.GetNode(), req.Msg.GetCreate()
 	if node == "" {
-		return nil, invalid(errors.New("the request names no node"))
+		return nil, leader.Invalid(errors.New("the request names no node"))
 	}
-	if err := s.m.spend(ctx, node); err != nil {
+	if err := s.h.Reports.Spend(ctx, node); err != nil {
 		return nil, err
 	}
 	cmd := state.Command{RemoveNetwork: &state.RemoveNetwork{Ref: req.Msg.GetRemove(), Node: node}}
 	if create != nil {
 		// Labels would give the network to a stack.
 		if len(create.GetLabels()) > 0 {
-			return nil, invalid(errors.New("a worker can't set the labels of a network: omit them, or run this on a manager with --node"))
+			return nil, leader.Invalid(errors.New("a worker can't set the labels of a network: omit them, or run this on a manager with --node"))
 		}
 		create.Node, create.ConfigOnly = node, true
 		n, err := newNetwork(create, spec.NewID())
@@ -87,7 +88,7 @@ func (s *service) ConfigureNetwork(ctx context.Context, req *connect.Request[sho
 		}
 		cmd = state.Command{CreateNetwork: &state.CreateNetwork{Network: n}}
 	}
-	res, err := s.m.Propose(ctx, cmd)
+	res, err := s.h.Propose(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -75,108 +75,6 @@ func (m *Manager) seen(id string) {
 	m.mu.Unlock()
 }
 
-// tells notes that a node has said how each of its tasks is.
-func (m *Manager) tells(id string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.told != nil {
-		m.told[id] = true
-	}
-}
-
-// awaitReports waits until every node that is ready has said how its tasks are to this
-// leader, for a moment after it was elected: if all machines were started anew, what the
-// state says runs is of before. A call about some objects waits only for their nodes. Its error is ctx's.
-func (m *Manager) awaitReports(ctx context.Context, about subjects) error {
-	for {
-		m.mu.Lock()
-		over := m.leadership == nil || time.Since(m.began) > m.cfg.Tuning.FirstReports
-		if over {
-			m.mu.Unlock()
-			return nil
-		}
-		told := maps.Clone(m.told)
-		m.mu.Unlock()
-		missing, live := false, m.cfg.Liveness()
-		m.fsm.read(func(s *state.State) {
-			needed := about.nodes(s)
-			missing = len(s.NodesWhere(func(n *spec.Node) bool {
-				return (needed == nil || needed[n.ID]) && n.Status == spec.NodeReady && !told[n.ID] &&
-					live[n.ID] != spec.PeerDead
-			})) > 0
-		})
-		if !missing {
-			return nil
-		}
-		if !sleep.For(ctx, 20*time.Millisecond) {
-			return ctx.Err()
-		}
-	}
-}
-
-// subjects are the references of the services and tasks that a call is about. Without any it is about everything.
-type subjects struct{ services, tasks []string }
-
-// nodes returns the IDs of the nodes whose reports tell how the subjects are, or nil for all nodes. It skips wrong
-// references, which the call itself reports.
-func (a subjects) nodes(s *state.State) map[string]bool {
-	if len(a.services)+len(a.tasks) == 0 {
-		return nil
-	}
-	out := map[string]bool{}
-	for _, ref := range a.services {
-		v, err := s.Service(ref)
-		if err != nil {
-			continue
-		}
-		for _, t := range s.Tasks(state.TaskFilter{Service: v.ID, All: true}) {
-			out[t.Node] = true
-		}
-		for _, n := range s.Awaited(v.ID, func(id string) bool { return !out[id] }) {
-			out[n.ID] = true
-		}
-	}
-	for _, ref := range a.tasks {
-		if t, err := s.Task(ref); err == nil {
-			out[t.Node] = true
-		}
-	}
-	return out
-}
-
-// follows notes which assignment a node's kernel follows.
-func (m *Manager) follows(id string, index uint64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if index > m.applied[id] {
-		m.applied[id] = index
-		m.tidings.ring()
-	}
-}
-
-// tellNews wakes those who wait for news.
-func (m *Manager) tellNews() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.tidings.ring()
-}
-
-// news is closed when something changes that the leader knows beside the state: what nodes report, and which
-// managers vote. Take it before reading that.
-func (m *Manager) news() <-chan struct{} {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.tidings
-}
-
-// wake has whoever waits on ch, of size 1, look again. It never blocks.
-func wake(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
-
 // halts notes whether a node says that its machine goes down.
 func (m *Manager) halts(id string, does bool) {
 	m.mu.Lock()
@@ -191,7 +89,7 @@ func (m *Manager) halts(id string, does bool) {
 	}
 	m.mu.Unlock()
 	if does && !was {
-		wake(m.wakeNodes)
+		leader.Wake(m.wakeNodes)
 	}
 }
 
@@ -206,7 +104,7 @@ func (m *Manager) failing(id string, faults []*shoalv1.ReportRequest_Fault) {
 		m.faults[id] = faults
 	}
 	if !same {
-		m.tidings.ring()
+		m.host.Reports.TellNews()
 	}
 }
 
@@ -230,20 +128,6 @@ func (m *Manager) faultsByObject(st *state.State) map[string][]*shoalv1.NodeFaul
 	for _, n := range st.NodesWhere(func(n *spec.Node) bool { return n.Status == spec.NodeReady && m.faults[n.ID] != nil }) {
 		for _, f := range m.faults[n.ID] {
 			out[f.Object] = append(out[f.Object], &shoalv1.NodeFault{Node: n.Name, Message: f.Message, Cause: f.Cause})
-		}
-	}
-	return out
-}
-
-// behind names the nodes that the last change of a service concerns and that have
-// not said yet that they follow it. Of those that are down nobody waits to hear.
-func (m *Manager) behind(st *state.State, v spec.Service) []string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	var out []string
-	for _, n := range st.Awaited(v.ID, func(id string) bool { return m.applied[id] < v.Version }) {
-		if n.Status == spec.NodeReady {
-			out = append(out, n.Name)
 		}
 	}
 	return out
@@ -367,7 +251,7 @@ func (m *Manager) add(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.adding = id
-	m.tidings.ring()
+	m.host.Reports.TellNews()
 }
 
 // managing notes whether a node's raft runs.
@@ -378,7 +262,7 @@ func (m *Manager) managing(id string, ready bool) {
 		return
 	}
 	m.ready[id] = ready
-	wake(m.wakeVoters)
+	leader.Wake(m.wakeVoters)
 }
 
 // readmit takes a manager that has lost its store out of raft, and tells it from
@@ -389,7 +273,7 @@ func (m *Manager) readmit(id string) (Admission, error) {
 	}
 	term := m.raft.CurrentTerm()
 	if !m.IsLeader() {
-		return Admission{}, errNotLeader()
+		return Admission{}, leader.NotLeader()
 	}
 	m.managing(id, false)
 	f := m.raft.GetConfiguration()
@@ -404,7 +288,7 @@ func (m *Manager) readmit(id string) (Admission, error) {
 	}
 	// Confirmed by a majority, in which that one is not.
 	if !m.confirm(term) {
-		return Admission{}, errNotLeader()
+		return Admission{}, leader.NotLeader()
 	}
 	return Admission{Term: term, Leader: string(m.address()), Index: m.raft.LastIndex()}, nil
 }

@@ -24,7 +24,7 @@ func TestLeaseOverChangeOfLeader(t *testing.T) {
 	db := svc("db", 1, "default")
 	db.Spec.Constraints = []string{"node.role==worker"}
 	db.Spec.Task.SingleWriter, db.Spec.Task.WriterLeaseMs = true, spec.MinWriterLease.Milliseconds()
-	old := leader(t, nodes)
+	old := leaderAmong(t, nodes)
 	old.createService(db)
 	leases := func(n *simNode) (all []state.WriterLease) {
 		n.mgr.fsm.read(func(s *state.State) { all, _ = s.Leases().All() })
@@ -49,7 +49,7 @@ func TestLeaseOverChangeOfLeader(t *testing.T) {
 		t.Fatalf("renewal: %v, %v", resp, err)
 	}
 	old.stop()
-	now := leader(t, without(nodes, old))
+	now := leaderAmong(t, without(nodes, old))
 	remove := &shoalv1.RemoveNodeRequest{Ref: "worker", Force: true}
 	if _, err := now.ctl.RemoveNode(testCtx(t), connect.NewRequest(remove)); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -21,7 +22,7 @@ func (m *Manager) runs(id string, level int) {
 		return
 	}
 	m.levels[id] = level
-	wake(m.wakeVoters)
+	leader.Wake(m.wakeVoters)
 }
 
 // heard is what nodes have said of their level to this leader. From level 1 on it is
@@ -66,7 +67,7 @@ func (m *Manager) allowed(c state.Command) (int, error) {
 		return max(c.InitCluster.Level, 1), nil
 	case c.RaiseLevel != nil:
 		// By the rules of before: it is what changes them.
-		return m.level(), nil
+		return m.host.Level(), nil
 	}
 	var level, needs int
 	var what string
@@ -87,25 +88,13 @@ func (m *Manager) allowed(c state.Command) (int, error) {
 		why, waits = cause.Other, "as "+behind.String()+": upgrade shoal there"
 	}
 	return 0, rpcerr.New(connect.CodeFailedPrecondition, cause.Wrap(cause.New(why),
-		&levelError{fmt.Errorf("%s needs all managers at feature level %d, and the cluster is at level %d, %s", what, needs, level, waits)}))
-}
-
-// levelError is a refusal that an upgrade of managers ends.
-type levelError struct{ error }
-
-// Is makes it an ErrLevel.
-func (*levelError) Is(target error) bool { return target == state.ErrLevel }
-
-// level is the cluster's feature level, as this manager has it.
-func (m *Manager) level() (level int) {
-	m.fsm.read(func(s *state.State) { level = s.Level() })
-	return level
+		leader.TooEarly(fmt.Errorf("%s needs all managers at feature level %d, and the cluster is at level %d, %s", what, needs, level, waits))))
 }
 
 // withLevel is n with what a report or a request to join says of its build, as far as
 // the log may have that yet.
 func (m *Manager) withLevel(n spec.Node, level int32, build string) spec.Node {
-	if m.level() < 1 {
+	if m.host.Level() < 1 {
 		n.Level, n.Build = 0, ""
 		return n
 	}
@@ -116,7 +105,7 @@ func (m *Manager) withLevel(n spec.Node, level int32, build string) spec.Node {
 // withCapacity is the same of what the node has, and of the labels of its agent: those
 // that no agent would be started with are nothing.
 func (m *Manager) withCapacity(n spec.Node, nanoCPUs, memory int64, labels map[string]string) spec.Node {
-	if m.level() < 2 {
+	if m.host.Level() < 2 {
 		n.NanoCPUs, n.Memory, n.EngineLabels = 0, 0, nil
 		return n
 	}
@@ -130,7 +119,7 @@ func (m *Manager) withCapacity(n spec.Node, nanoCPUs, memory int64, labels map[s
 // withPlugins is the same of the node's volume plugins.
 func (m *Manager) withPlugins(n spec.Node, names []string) spec.Node {
 	n.VolumePlugins = nil
-	if m.level() < spec.LevelContainers {
+	if m.host.Level() < spec.LevelContainers {
 		return n
 	}
 	for _, name := range names[:min(len(names), spec.MaxVolumePlugins)] {

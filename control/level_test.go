@@ -50,7 +50,7 @@ func upgrade(t *testing.T, l *simNode, nodes ...*simNode) {
 func TestFeatureLevel(t *testing.T) {
 	t.Parallel()
 	all := newCluster(t, 3) // of builds that know no levels
-	l := leader(t, all)
+	l := leaderAmong(t, all)
 	others := without(all, l)
 	says(t, l, l, state.Level)
 	says(t, l, others[0], state.Level)
@@ -115,7 +115,7 @@ func TestFeatureLevel(t *testing.T) {
 	for _, n := range all {
 		n.start()
 	}
-	if l = leader(t, all); l.level() != state.Level {
+	if l = leaderAmong(t, all); l.level() != state.Level {
 		t.Errorf("after a restart level %d", l.level())
 	}
 }

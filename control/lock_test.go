@@ -62,7 +62,7 @@ func TestSealedStore(t *testing.T) {
 		want := n.snapshot()
 		n.stop()
 		n.start()
-		leader(t, []*simNode{n})
+		leaderAmong(t, []*simNode{n})
 		if got := n.snapshot(); !bytes.Equal(got, want) {
 			t.Errorf("the state is\n%s\nwas\n%s", got, want)
 		}

@@ -4,19 +4,21 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/shoalnet/shoal/internal/leader"
 )
 
 // loginNews wakes the open calls of users. The state's own bell would wake all of them for each report of a task.
 type loginNews struct {
 	mu      sync.Mutex
-	changed bell
+	changed leader.Bell
 	stopped bool
 }
 
 func (n *loginNews) ring() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.changed.ring()
+	n.changed.Ring()
 }
 
 // follow rings at each change of Raft's leader. stop rings for the end of the manager.
@@ -34,7 +36,7 @@ func (n *loginNews) follow(r *raft.Raft) (stop func()) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.stopped = true
-		n.changed.ring()
+		n.changed.Ring()
 	}
 }
 

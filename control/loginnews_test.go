@@ -10,7 +10,7 @@ import (
 // TestLoginChanged wants a follower to tell of users, of the leader and of its own end.
 func TestLoginChanged(t *testing.T) {
 	nodes := newCluster(t, 3)
-	l := leader(t, nodes)
+	l := leaderAmong(t, nodes)
 	upgrade(t, l, nodes...)
 	f := without(nodes, l)[0]
 	m := f.mgr

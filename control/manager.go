@@ -20,11 +20,9 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
-	"github.com/shoalnet/shoal/control/internal/once"
 	"github.com/shoalnet/shoal/control/internal/reach"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/feature/backends"
 	backendsleader "github.com/shoalnet/shoal/internal/feature/backends/onleader"
 	canaryleader "github.com/shoalnet/shoal/internal/feature/canary/onleader"
@@ -34,6 +32,8 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onleader/leases"
+	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/internal/leader/once"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -120,9 +120,10 @@ type Manager struct {
 	fsm   *fsm
 	raft  *raft.Raft
 	store *store
+	host  *leader.Host
 
 	canaryCounts canaryleader.Tally
-	refusals     budgets // by account of the audit log
+	refusals     leader.Budgets // by account of the audit log
 
 	removal sync.RWMutex // keeps removeNode and refreshNode apart
 
@@ -141,10 +142,6 @@ type Manager struct {
 	leadership context.Context // of the current term as leader; nil: not leader, or not ready
 	verified   time.Time       // when leadership was last confirmed by a majority
 	lastSeen   map[string]time.Time
-	told       map[string]bool                           // nodes that have said how all their tasks are
-	began      time.Time                                 // of the leadership
-	applied    map[string]uint64                         // by node: index of the newest assignment that it follows
-	tidings    bell                                      // of news
 	faults     map[string][]*shoalv1.ReportRequest_Fault // by node: what it last said it can't do
 	gossipSeen map[string]gossipSeen                     // by node: which keys of gossip it has
 	shows      map[string]string                         // by node: digest of its certificate's root
@@ -156,7 +153,6 @@ type Manager struct {
 	attaching  attaching                                 // has its own lock
 	moving     moveProgress                              // has its own lock
 	holdings   holdings                                  // has its own lock
-	reports    *budgets                                  // nil: it has never led
 	halting    map[string]bool                           // by node: its machine goes down
 	wakeNodes  chan struct{}                             // size 1
 	wakeVoters chan struct{}                             // size 1
@@ -180,7 +176,9 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	if cfg.HostRoutes == nil {
 		cfg.HostRoutes = func() []netip.Prefix { return nil }
 	}
-	m := &Manager{cfg: cfg, log: cfg.Log, fsm: newFSM(cfg.Log), lastSeen: map[string]time.Time{}, applied: map[string]uint64{}, tidings: make(bell), wakeNodes: make(chan struct{}, 1), wakeVoters: make(chan struct{}, 1)}
+	m := &Manager{cfg: cfg, log: cfg.Log, fsm: newFSM(cfg.Log), lastSeen: map[string]time.Time{}, wakeNodes: make(chan struct{}, 1), wakeVoters: make(chan struct{}, 1)}
+	m.host = &leader.Host{Store: replica{m}, Reports: leader.NewReports(m.fsm.read, cfg.Liveness, cfg.Tuning.FirstReports),
+		Created: m.fsm.created, Log: cfg.Log}
 	m.certificates = routecerts.New(routecerts.Config{
 		Read: m.fsm.read, Next: m.fsm.next, Propose: m.Propose, DefaultIssuer: cfg.DefaultIssuer, Log: cfg.Log,
 		DNSCommand: cfg.DNSCommand,
@@ -190,7 +188,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m.reach = reach.New(reach.Config{Read: m.fsm.read, Propose: m.Propose, Alive: m.alive, Log: cfg.Log,
 		Warm: func(nodes int) time.Duration { return (ReportPace(nodes) + 4) * cfg.Tuning.Alive }})
 	m.outside = backendsleader.New(backendsleader.Config{Network: cfg.Outside, Read: m.fsm.read, Changed: m.fsm.next, Propose: m.Propose,
-		Behind: m.behind, Log: cfg.Log})
+		Behind: m.host.Reports.Behind, Log: cfg.Log})
 	var err error
 	if m.store, err = openStore(cfg); err != nil {
 		return nil, err
@@ -208,7 +206,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		}
 	}
 	m.trans = newTransport(cfg.RaftListener.Borrow(), cfg.Peer, m.address(), logger, m.admit, once(func() uint64 { return m.raft.CurrentTerm() }),
-		once(func() uint64 { return m.raft.LastIndex() }), func() { wake(m.wakeVoters) }, ready)
+		once(func() uint64 { return m.raft.LastIndex() }), func() { leader.Wake(m.wakeVoters) }, ready)
 	m.trans.dialer.moved = cfg.Moved
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(cfg.Node.ID)
@@ -409,20 +407,18 @@ func (m *Manager) lead(ctx context.Context) {
 		return
 	}
 	m.reach.Begin()
+	m.host.Reports.Begin()
+	defer m.host.Reports.End()
 	herald := &herald{fsm: m.fsm, peer: m.cfg.Peer, addr: string(m.address()), largeAbove: m.cfg.Tuning.LargeAbove,
-		log: m.log, reported: func(node string) bool {
-			m.mu.Lock()
-			defer m.mu.Unlock()
-			return m.told[node]
-		}}
+		log: m.log, reported: m.host.Reports.Told}
 	m.fsm.read(func(s *state.State) { herald.since = s.Index() })
 	now := time.Now()
 	m.mu.Lock()
-	m.leadership, m.verified, m.began, m.told = ctx, now, now, map[string]bool{}
-	m.lastSeen, m.applied, m.faults, m.ready, m.shows = map[string]time.Time{}, map[string]uint64{}, map[string][]*shoalv1.ReportRequest_Fault{}, map[string]bool{}, map[string]string{}
+	m.leadership, m.verified = ctx, now
+	m.lastSeen, m.faults, m.ready, m.shows = map[string]time.Time{}, map[string][]*shoalv1.ReportRequest_Fault{}, map[string]bool{}, map[string]string{}
 	m.gossipSeen, m.levels = map[string]gossipSeen{}, map[string]int{}
 	m.images = map[string]heldImages{}
-	m.reports, m.halting = &budgets{}, nil
+	m.halting = nil
 	m.findings = map[string]map[string]*shoalv1.Finding{}
 	m.mu.Unlock()
 	m.holdings.forget()
@@ -490,32 +486,16 @@ func (m *Manager) term() (context.Context, bool) {
 	return m.leadership, m.leadership != nil
 }
 
-// sureTerm is term once a majority has confirmed it, for a stream that ends with it.
+// Term is term once a majority has confirmed it, for a stream that ends with it.
 func (m *Manager) sureTerm() (context.Context, error) {
 	if err := m.verify(); err != nil {
 		return nil, err
 	}
 	term, ok := m.term()
 	if !ok {
-		return nil, errNotLeader()
+		return nil, leader.NotLeader()
 	}
 	return term, nil
-}
-
-// errNotLeader answers what only the leader can do. The Forwarder takes the
-// header as leave to ask another.
-func errNotLeader() error {
-	err := connect.NewError(connect.CodeUnavailable, errors.New("this manager is not the leader"))
-	err.Meta().Set(notLeaderHeader, "1")
-	return err
-}
-
-// errLeftOpen answers when nobody knows whether a change will have been made. The
-// Forwarder takes the header as leave to make the call again where that does no harm.
-func errLeftOpen(why error) error {
-	err := connect.NewError(connect.CodeUnavailable, fmt.Errorf("timed out waiting for a majority of the managers, so the change may or may not have been made: %w", why))
-	err.Meta().Set(peer.LeftOpenHeader, "1")
-	return err
 }
 
 // settle waits until raft has decided, for a time.
@@ -535,12 +515,12 @@ func settle(ctx context.Context, f raft.Future, limit time.Duration) error {
 // Propose puts a command through raft and returns what the state made of it.
 func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, error) {
 	if !m.IsLeader() {
-		return state.Result{}, errNotLeader()
+		return state.Result{}, leader.NotLeader()
 	}
-	call, note := callOf(ctx), c.Request
+	call, note := leader.CallOf(ctx), c.Request
 	c.Request = call.Request(note)
-	if a := actOf(ctx); a != nil {
-		c = c.Hiding(a.private)
+	if a := leader.ActOf(ctx); a != nil {
+		c = c.Hiding(a.Private)
 	}
 	level, err := m.allowed(c)
 	if err != nil {
@@ -548,7 +528,7 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	}
 	b, err := state.Encode(audited(ctx, c, level).Stamped(level))
 	if err != nil {
-		return state.Result{}, rpcError(err)
+		return state.Result{}, leader.Error(err)
 	}
 	timeout := proposeTimeout
 	if d, ok := ctx.Deadline(); ok {
@@ -557,11 +537,11 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	f := m.raft.Apply(b, max(timeout, time.Millisecond))
 	switch err := settle(ctx, f, commitTimeout); {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return state.Result{}, errNotLeader()
+		return state.Result{}, leader.NotLeader()
 	case errors.Is(err, raft.ErrEnqueueTimeout):
 		return state.Result{}, connect.NewError(connect.CodeUnavailable, fmt.Errorf("the managers are overloaded, and nothing was changed: try again in a moment: %w", err))
 	case err != nil:
-		return state.Result{}, errLeftOpen(err)
+		return state.Result{}, leader.LeftOpen(err)
 	}
 	r, ok := f.Response().(state.Result)
 	if !ok {
@@ -570,14 +550,14 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	if call.Applied(r); call == nil && note != nil {
 		r.Note = note.Note
 	}
-	return r, errorOf(r)
+	return r, leader.ErrorOf(r)
 }
 
-// verify makes sure that this manager still leads before a read. A confirmation
+// Verify makes sure that this manager still leads before a read. A confirmation
 // holds for half of the time in which no other could have been elected.
 func (m *Manager) verify() error {
 	if !m.IsLeader() {
-		return errNotLeader()
+		return leader.NotLeader()
 	}
 	m.mu.Lock()
 	fresh := time.Since(m.verified) < m.cfg.Tuning.Heartbeat/3
@@ -587,7 +567,7 @@ func (m *Manager) verify() error {
 	}
 	at := time.Now()
 	if !m.confirm(m.raft.CurrentTerm()) {
-		return errNotLeader()
+		return leader.NotLeader()
 	}
 	m.mu.Lock()
 	m.verified = at
@@ -613,27 +593,10 @@ func (m *Manager) confirm(term uint64) bool {
 	}
 }
 
-// rpcError gives a refusal its RPC code.
-func rpcError(err error) error {
-	code := connect.CodeInternal
-	for _, k := range []struct {
-		kind error
-		code connect.Code
-	}{
-		{state.ErrNotFound, connect.CodeNotFound}, {state.ErrExists, connect.CodeAlreadyExists}, {state.ErrInUse, connect.CodeFailedPrecondition},
-		{state.ErrInvalid, connect.CodeInvalidArgument}, {state.ErrExhausted, connect.CodeResourceExhausted}, {state.ErrConflict, connect.CodeAborted}, {state.ErrLevel, connect.CodeFailedPrecondition},
-	} {
-		if errors.Is(err, k.kind) {
-			code = k.code
-		}
-	}
-	return rpcerr.New(code, err)
-}
-
 // Handler serves the Control service. On a manager that does not lead every call
 // fails with CodeUnavailable.
 func (m *Manager) Handler() http.Handler {
-	s := &service{m}
+	s := &service{m, m.host}
 	_, h := shoalv1connect.NewControlHandler(s, peer.CompressLarge(), connect.WithReadMaxBytes(state.MaxCommand),
 		connect.WithInterceptors(access.Interceptor{Concerns: needsCheck, Check: checker{s, &rights.Turns{}}.run}, peer.Owner{}, known{m}))
 	return h

@@ -18,12 +18,12 @@ func (s *service) EnableMesh(
 	ctx context.Context, req *connect.Request[shoalv1.EnableMeshRequest],
 ) (*connect.Response[shoalv1.EnableMeshResponse], error) {
 	if !req.Msg.GetLook() {
-		if _, err := s.m.Propose(ctx, state.Command{EnableMesh: &state.EnableMesh{}}); err != nil {
+		if _, err := s.h.Propose(ctx, state.Command{EnableMesh: &state.EnableMesh{}}); err != nil {
 			return nil, err
 		}
 	}
 	resp := &shoalv1.EnableMeshResponse{}
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		resp.Outside = s.m.ways.Outside(st.Nodes())
 		return nil
 	})

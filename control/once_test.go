@@ -84,7 +84,7 @@ func TestRepetitionGetsFirstAnswer(t *testing.T) {
 		tryOf(api.RemoveUser, &shoalv1.RemoveUserRequest{Ref: "ann"}),
 		tryOf(api.RemoveService, &shoalv1.RemoveServiceRequest{Ref: "web"}),
 	}
-	old := leader(t, nodes)
+	old := leaderAmong(t, nodes)
 	caller := without(nodes, old)[0] // an ID counts only for the same actor
 	var answers []proto.Message
 	for i, change := range changes {
@@ -101,7 +101,7 @@ func TestRepetitionGetsFirstAnswer(t *testing.T) {
 		n.start()
 	}
 	old.stop()
-	now := leader(t, without(nodes, old))
+	now := leaderAmong(t, without(nodes, old))
 	audited := func() (n int) {
 		now.mgr.fsm.read(func(s *state.State) { n = len(s.Audit()) + len(s.Services()) + len(s.Users()) })
 		return n

@@ -9,6 +9,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -19,14 +20,14 @@ func (s *service) ChangeOwnTask(
 ) (*connect.Response[shoalv1.ChangeOwnTaskResponse], error) {
 	node, stop, start := req.Msg.GetNode(), req.Msg.GetStop(), req.Msg.GetStart()
 	if stop == nil && start == nil {
-		return nil, invalid(errors.New("the request has no change"))
+		return nil, leader.Invalid(errors.New("the request has no change"))
 	}
 	if err := s.m.spendAttaching(ctx, node); err != nil {
 		return nil, err
 	}
 	id := stop.GetRef() + start.GetRef()
 	var refused error
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		t, ok := st.TaskByID(id)
 		if !ok || t.Node != node {
 			return &state.NotFoundError{Kind: "task of this node", Ref: id}

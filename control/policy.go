@@ -4,12 +4,13 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // serviceSpec returns a request's spec as it is proposed.
 func (s *service) serviceSpec(in *shoalv1.ServiceSpec) (sp spec.ServiceSpec, err error) {
-	s.m.fsm.read(func(st *state.State) { sp, err = s.specIn(st, in) })
+	s.h.Read(func(st *state.State) { sp, err = s.specIn(st, in) })
 	return sp, err
 }
 
@@ -31,7 +32,7 @@ func (s *service) specIn(st *state.State, in *shoalv1.ServiceSpec) (spec.Service
 		err = s.prepareRoutes(st, &sp)
 	}
 	if err != nil {
-		return sp, invalid(err)
+		return sp, leader.Invalid(err)
 	}
 	return sp, nil
 }

@@ -24,7 +24,7 @@ func (n *simNode) recoverConfig() ManagerConfig {
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	nodes := newCluster(t, 3)
-	l := leader(t, nodes)
+	l := leaderAmong(t, nodes)
 	for i := range 3 {
 		if _, err := l.mgr.Propose(testCtx(t), state.Command{CreateNetwork: &state.CreateNetwork{Network: spec.Network{ID: spec.NewID(), Name: fmt.Sprintf("net%d", i), Created: 1}}}); err != nil {
 			t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -23,7 +24,7 @@ func (m *Manager) refreshNode(ctx context.Context, n spec.Node) error {
 	var member bool
 	m.fsm.read(func(st *state.State) { _, member = st.NodeByID(n.ID) })
 	if !member {
-		return rpcError(&state.NotFoundError{Kind: "node", Ref: n.ID})
+		return leader.Error(&state.NotFoundError{Kind: "node", Ref: n.ID})
 	}
 	_, err := m.Propose(ctx, state.Command{UpsertNode: &state.UpsertNode{Node: n}})
 	return err

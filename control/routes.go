@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/internal/feature/routes/onleader/routecerts"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -34,7 +35,7 @@ func (s *service) prepareRoutes(st *state.State, sp *spec.ServiceSpec) (err erro
 func canonicalHost(host string) (string, error) {
 	r, err := spec.Route{Host: host}.Canonical()
 	if err != nil {
-		return "", invalid(err)
+		return "", leader.Invalid(err)
 	}
 	return r.Host, nil
 }
@@ -82,7 +83,7 @@ func (s *service) ListRoutes(
 	}
 	resp := &shoalv1.ListRoutesResponse{}
 	var services []spec.Service
-	if err := s.read(func(st *state.State) error {
+	if err := s.h.Answer(func(st *state.State) error {
 		switch resp.Nodes = proxyNames(st); {
 		case req.Msg.Service != "":
 			v, err := st.Service(req.Msg.Service)
@@ -130,12 +131,12 @@ func (s *service) ListRoutes(
 func (s *service) RenewRoute(
 	ctx context.Context, req *connect.Request[shoalv1.RenewRouteRequest],
 ) (*connect.Response[shoalv1.RenewRouteResponse], error) {
-	if first, repeated := firstResult(ctx); repeated {
-		return connect.NewResponse(&shoalv1.RenewRouteResponse{}), errorOf(first)
+	if first, repeated := leader.FirstResult(ctx); repeated {
+		return connect.NewResponse(&shoalv1.RenewRouteResponse{}), leader.ErrorOf(first)
 	}
 	host, err := canonicalHost(req.Msg.Host)
 	if err == nil {
-		err = s.m.verify()
+		err = s.h.Verify()
 	}
 	if err == nil {
 		err = s.m.certificates.Renew(ctx, host)
@@ -148,7 +149,7 @@ func (s *service) ShowProxy(
 	context.Context, *connect.Request[shoalv1.ShowProxyRequest],
 ) (*connect.Response[shoalv1.ShowProxyResponse], error) {
 	resp := &shoalv1.ShowProxyResponse{DefaultDirectory: s.m.certificates.DefaultIssuer()}
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		set := st.ProxySettings()
 		resp.Proxy, resp.Issuer, resp.Version = api.Proxy(set.Proxy), api.Issuer(set.Issuer), set.Version
 		resp.Nodes = proxyNames(st)
@@ -165,12 +166,12 @@ func (s *service) UpdateProxy(
 		Proxy: api.ToProxy(req.Msg.Proxy), Issuer: api.ToIssuer(req.Msg.Issuer), Version: req.Msg.Version,
 	}
 	if err := set.Issuer.Validate(); err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	if err := s.m.certificates.CheckIssuer(set.Issuer); err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
-	_, err := s.m.Propose(ctx, state.Command{UpdateProxy: &state.UpdateProxy{Settings: set}})
+	_, err := s.h.Propose(ctx, state.Command{UpdateProxy: &state.UpdateProxy{Settings: set}})
 	return connect.NewResponse(&shoalv1.UpdateProxyResponse{}), err
 }
 
@@ -178,7 +179,7 @@ func (s *service) UpdateProxy(
 func (s *service) ShowRouteCA(
 	ctx context.Context, _ *connect.Request[shoalv1.ShowRouteCARequest],
 ) (*connect.Response[shoalv1.ShowRouteCAResponse], error) {
-	if err := s.m.verify(); err != nil {
+	if err := s.h.Verify(); err != nil {
 		return nil, err
 	}
 	ca, err := s.m.certificates.Authority(ctx)
@@ -189,7 +190,7 @@ func (s *service) ShowRouteCA(
 func (s *service) ProxyCertificates(
 	ctx context.Context, req *connect.Request[shoalv1.ProxyCertificatesRequest],
 ) (*connect.Response[shoalv1.ProxyCertificatesResponse], error) {
-	term, err := s.m.sureTerm()
+	term, err := s.h.Term()
 	if err != nil {
 		return nil, err
 	}
@@ -204,7 +205,7 @@ func (s *service) ProxyCertificates(
 func (s *service) ProxyChallenges(
 	_ context.Context, req *connect.Request[shoalv1.ProxyChallengesRequest],
 ) (*connect.Response[shoalv1.ProxyChallengesResponse], error) {
-	if err := s.m.verify(); err != nil {
+	if err := s.h.Verify(); err != nil {
 		return nil, err
 	}
 	resp, err := s.m.certificates.Challenges(req.Msg.Node)

@@ -16,25 +16,14 @@ import (
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // service is the Control service on the leader.
-type service struct{ m *Manager }
-
-func invalid(err error) error { return connect.NewError(connect.CodeInvalidArgument, err) }
-
-// read answers from the state once leadership is sure.
-func (s *service) read(fn func(*state.State) error) error {
-	if err := s.m.verify(); err != nil {
-		return err
-	}
-	var err error
-	s.m.fsm.read(func(st *state.State) { err = fn(st) })
-	if err != nil {
-		return rpcError(err)
-	}
-	return nil
+type service struct {
+	m *Manager
+	h *leader.Host
 }
 
 // newNetwork returns the network that a request asks for.
@@ -43,46 +32,46 @@ func newNetwork(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, error
 	n.IPAMOptions, n.ConfigFrom = r.IpamOptions, r.GetConfigFrom()
 	err := spec.ValidatePolicy(r.Policy)
 	if err != nil {
-		return n, invalid(err)
+		return n, leader.Invalid(err)
 	}
 	if r.Policy != spec.PolicyAllow {
 		n.Policy = r.Policy
 	}
 	if n.Subnets, err = api.Prefixes("subnet", r.Subnets); err != nil {
-		return n, invalid(err)
+		return n, leader.Invalid(err)
 	}
 	if n.Gateways, err = api.Addrs("gateway", r.Gateways); err != nil {
-		return n, invalid(err)
+		return n, leader.Invalid(err)
 	}
 	if n.IPRanges, err = api.Prefixes("ip range", r.IpRanges); err != nil {
-		return n, invalid(err)
+		return n, leader.Invalid(err)
 	}
 	if n.Reserved, err = api.ToReserved(r.GetReserved()); err != nil {
-		return n, invalid(err)
+		return n, leader.Invalid(err)
 	}
 	if err := n.ValidateNewMTU(); err != nil {
-		return n, invalid(err)
+		return n, leader.Invalid(err)
 	}
 	if n.Encrypted, _, err = spec.ParseEncrypted(n.Options); err != nil {
-		return n, invalid(err)
+		return n, leader.Invalid(err)
 	}
 	if r.GetConfigOnly() {
 		if n, err = configOnly(n); err != nil {
-			return n, invalid(err)
+			return n, leader.Invalid(err)
 		}
 	}
 	return n, nil
 }
 
 func (s *service) CreateNetwork(ctx context.Context, req *connect.Request[shoalv1.CreateNetworkRequest]) (*connect.Response[shoalv1.CreateNetworkResponse], error) {
-	n, err := newNetwork(req.Msg, requestID(req.Msg.Id, req.Header()))
+	n, err := newNetwork(req.Msg, leader.RequestID(req.Msg.Id, req.Header()))
 	if err != nil {
 		return nil, err
 	}
 	cmd := state.Command{CreateNetwork: &state.CreateNetwork{Network: n, HostRoutes: s.m.cfg.HostRoutes()}}
 	cmd.CreateNetwork.IPv6 = req.Msg.GetIpv6()
-	res, err := s.createOnce(ctx, req.Header(), cmd, s.m.Propose)
-	if err := s.unlessMade(err, func(st *state.State) bool {
+	res, err := s.h.CreateOnce(ctx, req.Header(), cmd, s.h.Propose)
+	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Network(n.ID)
 		res.Network = &v
 		return err == nil && v.ID == n.ID && v.Name == n.Name
@@ -92,40 +81,10 @@ func (s *service) CreateNetwork(ctx context.Context, req *connect.Request[shoalv
 	return connect.NewResponse(&shoalv1.CreateNetworkResponse{Network: api.Network(*res.Network)}), nil
 }
 
-// unlessMade is the error of a creation, unless an earlier try of the same call has
-// made what it asks for: its answer was lost, or the leader with it.
-func (s *service) unlessMade(err error, made func(*state.State) bool) error {
-	if !errors.Is(err, state.ErrExists) {
-		return err
-	}
-	was := false
-	s.m.fsm.read(func(st *state.State) { was = made(st) })
-	if was {
-		return nil
-	}
-	return err
-}
-
-// pick lists all objects, or those that refs name.
-func pick[T any](refs []string, all func() []T, one func(string) (T, error)) ([]T, error) {
-	if len(refs) == 0 {
-		return all(), nil
-	}
-	var out []T
-	for _, ref := range refs {
-		v, err := one(ref)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, v)
-	}
-	return out, nil
-}
-
 func (s *service) ListNetworks(_ context.Context, req *connect.Request[shoalv1.ListNetworksRequest]) (*connect.Response[shoalv1.ListNetworksResponse], error) {
 	resp := &shoalv1.ListNetworksResponse{}
-	err := s.read(func(st *state.State) error {
-		ns, err := pick(req.Msg.Refs, st.Networks, st.Network)
+	err := s.h.Answer(func(st *state.State) error {
+		ns, err := leader.Pick(req.Msg.Refs, st.Networks, st.Network)
 		for _, n := range ns {
 			out := api.Network(n)
 			out.EncryptingWaits = s.m.conversions.Network(st, n)
@@ -137,20 +96,20 @@ func (s *service) ListNetworks(_ context.Context, req *connect.Request[shoalv1.L
 }
 
 func (s *service) RemoveNetwork(ctx context.Context, req *connect.Request[shoalv1.RemoveNetworkRequest]) (*connect.Response[shoalv1.RemoveNetworkResponse], error) {
-	_, err := s.proposeWhenFree(ctx, state.Command{RemoveNetwork: &state.RemoveNetwork{Ref: req.Msg.Ref, Node: req.Msg.GetNode()}})
+	_, err := s.h.ProposeWhenFree(ctx, state.Command{RemoveNetwork: &state.RemoveNetwork{Ref: req.Msg.Ref, Node: req.Msg.GetNode()}})
 	return connect.NewResponse(&shoalv1.RemoveNetworkResponse{}), err
 }
 
 func (s *service) ConnectNetwork(ctx context.Context, req *connect.Request[shoalv1.ConnectNetworkRequest]) (*connect.Response[shoalv1.ConnectNetworkResponse], error) {
 	addrs, err := api.Addrs("address", req.Msg.Addrs)
 	if err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	iface := req.Msg.GetIface()
 	if iface == "" {
-		s.m.fsm.read(func(st *state.State) { iface = st.NextAttachedIface(req.Msg.GetTarget()) })
+		s.h.Read(func(st *state.State) { iface = st.NextAttachedIface(req.Msg.GetTarget()) })
 	}
-	res, err := s.proposeWhenFree(ctx, state.Command{ConnectNetwork: &state.ConnectNetwork{
+	res, err := s.h.ProposeWhenFree(ctx, state.Command{ConnectNetwork: &state.ConnectNetwork{
 		Network: req.Msg.GetNetwork(), Target: req.Msg.GetTarget(), Aliases: req.Msg.GetAliases(), Addrs: addrs,
 		Iface: iface, MAC: req.Msg.GetMac(), Links: req.Msg.GetLinks(), Amend: req.Msg.GetAmend(),
 	}})
@@ -162,7 +121,7 @@ func (s *service) ConnectNetwork(ctx context.Context, req *connect.Request[shoal
 }
 
 func (s *service) DisconnectNetwork(ctx context.Context, req *connect.Request[shoalv1.DisconnectNetworkRequest]) (*connect.Response[shoalv1.DisconnectNetworkResponse], error) {
-	res, err := s.proposeWhenFree(ctx, state.Command{DisconnectNetwork: &state.DisconnectNetwork{
+	res, err := s.h.ProposeWhenFree(ctx, state.Command{DisconnectNetwork: &state.DisconnectNetwork{
 		Network: req.Msg.GetNetwork(), Target: req.Msg.GetTarget(),
 	}})
 	if err != nil {
@@ -183,30 +142,6 @@ func rewired(r state.Result) (task *shoalv1.Task, svc *shoalv1.Service) {
 	return task, svc
 }
 
-// nameTimeout bounds the wait for a name whose last owner is on its way out: it
-// drains for 2 s and has 10 s to end, by default.
-const nameTimeout = 20 * time.Second
-
-// proposeWhenFree proposes again while what is asked for is still in the hands
-// of something that is being removed: "svc rm web; svc create --name web" is
-// what people type.
-func (s *service) proposeWhenFree(ctx context.Context, cmd state.Command) (state.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, nameTimeout)
-	defer cancel()
-	for {
-		changed := s.m.fsm.next()
-		res, err := s.m.Propose(ctx, cmd)
-		if !errors.Is(err, state.ErrEnding) {
-			return res, err
-		}
-		select {
-		case <-ctx.Done():
-			return res, err
-		case <-changed:
-		}
-	}
-}
-
 func (s *service) CreateService(ctx context.Context, req *connect.Request[shoalv1.CreateServiceRequest]) (*connect.Response[shoalv1.CreateServiceResponse], error) {
 	sp, err := s.serviceSpec(req.Msg.Spec)
 	if err != nil {
@@ -215,10 +150,10 @@ func (s *service) CreateService(ctx context.Context, req *connect.Request[shoalv
 	if sp.EndpointMode == "" {
 		sp.EndpointMode = spec.EndpointModeVIP
 	}
-	id := requestID(req.Msg.Id, req.Header())
+	id := leader.RequestID(req.Msg.Id, req.Header())
 	cmd := state.Command{CreateService: &state.CreateService{ID: id, Spec: sp, Created: time.Now().UnixMilli()}}
-	res, err := s.createOnce(ctx, req.Header(), cmd, s.proposeWhenFree)
-	if err := s.unlessMade(err, func(st *state.State) bool {
+	res, err := s.h.CreateOnce(ctx, req.Header(), cmd, s.h.ProposeWhenFree)
+	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Service(id)
 		res.Service = &v
 		return err == nil && v.ID == id && v.Spec.Name == sp.Name
@@ -234,7 +169,7 @@ func (s *service) UpdateService(ctx context.Context, req *connect.Request[shoalv
 		cmd.RoutesFrom = &req.Msg.RoutesFrom
 	}
 	if cmd.RoutesFrom != nil && req.Msg.Spec == nil {
-		return nil, invalid(errors.New("taking routes from other services needs a spec that has them"))
+		return nil, leader.Invalid(errors.New("taking routes from other services needs a spec that has them"))
 	}
 	if req.Msg.Spec != nil {
 		sp, err := s.serviceSpec(req.Msg.Spec)
@@ -248,47 +183,47 @@ func (s *service) UpdateService(ctx context.Context, req *connect.Request[shoalv
 		cmd.Replicas = &n
 	}
 	if cmd.Rollback = req.Msg.Rollback; cmd.Rollback && (cmd.Spec != nil || cmd.Replicas != nil) {
-		return nil, invalid(errors.New("rollback of a service can't be combined with a new spec or replicas"))
+		return nil, leader.Invalid(errors.New("rollback of a service can't be combined with a new spec or replicas"))
 	}
 	if cmd.Rebalance = req.Msg.Rebalance; cmd.Rebalance && (cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback) {
-		return nil, invalid(errors.New("rebalancing a service can't be combined with another change"))
+		return nil, leader.Invalid(errors.New("rebalancing a service can't be combined with another change"))
 	}
 	if cmd.Canary = api.ToCanaryRequest(req.Msg.Canary); cmd.Canary != nil && (cmd.Rollback || cmd.Rebalance) {
-		return nil, invalid(errors.New("a canary can't be combined with a rollback or with rebalancing"))
+		return nil, leader.Invalid(errors.New("a canary can't be combined with a rollback or with rebalancing"))
 	}
 	changes := cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback || cmd.Rebalance || cmd.Canary != nil
 	if cmd.Promote = req.Msg.Promote; cmd.Promote && changes {
-		return nil, invalid(errors.New("promoting a canary can't be combined with another change"))
+		return nil, leader.Invalid(errors.New("promoting a canary can't be combined with another change"))
 	}
 	if cmd.Rules = req.Msg.GetRules(); cmd.Rules != "" && (changes || cmd.Promote) {
-		return nil, invalid(errors.New("the choice of a service's rules can't be combined with another change"))
+		return nil, leader.Invalid(errors.New("the choice of a service's rules can't be combined with another change"))
 	}
 	if !changes && !cmd.Promote && cmd.Rules == "" {
-		return nil, invalid(errors.New("update of a service: neither a spec nor replicas are given"))
+		return nil, leader.Invalid(errors.New("update of a service: neither a spec nor replicas are given"))
 	}
-	if s.m.level() >= 2 { // managers of before don't know the field
+	if s.h.Level() >= 2 { // managers of before don't know the field
 		cmd.Now = time.Now().UnixMilli()
 	}
 	var before state.Forecast
-	s.m.fsm.read(func(st *state.State) { before = st.Data().Forecast(cmd.Ref) })
-	res, err := s.proposeWhenFree(ctx, state.Command{UpdateService: cmd})
+	s.h.Read(func(st *state.State) { before = st.Data().Forecast(cmd.Ref) })
+	res, err := s.h.ProposeWhenFree(ctx, state.Command{UpdateService: cmd})
 	if err != nil {
 		return nil, err
 	}
 	out := api.Service(*res.Service, 0)
 	if changes {
-		out.Warnings = append(before.Warnings(res.Service), rights.ScaleWarnings(userOf(ctx), res.Service)...)
+		out.Warnings = append(before.Warnings(res.Service), rights.ScaleWarnings(leader.UserOf(ctx), res.Service)...)
 	}
 	return connect.NewResponse(&shoalv1.UpdateServiceResponse{Service: out}), nil
 }
 
 func (s *service) ListServices(ctx context.Context, req *connect.Request[shoalv1.ListServicesRequest]) (*connect.Response[shoalv1.ListServicesResponse], error) {
-	if err := s.m.awaitReports(ctx, subjects{services: req.Msg.Refs}); err != nil {
+	if err := s.h.Reports.Await(ctx, leader.Subjects{Services: req.Msg.Refs}); err != nil {
 		return nil, err
 	}
 	resp := &shoalv1.ListServicesResponse{}
-	err := s.read(func(st *state.State) error {
-		ss, err := pick(req.Msg.Refs, st.Services, st.Service)
+	err := s.h.Answer(func(st *state.State) error {
+		ss, err := leader.Pick(req.Msg.Refs, st.Services, st.Service)
 		faults := s.m.faultsByObject(st)
 		for _, v := range ss {
 			resp.Services = append(resp.Services, s.serviceInfo(st, v, faults))
@@ -305,7 +240,7 @@ func (s *service) serviceInfo(st *state.State, v spec.Service, faults map[string
 	w.Revision = st.Revision(v.ID)
 	done, total := st.Completed(v.ID)
 	w.Completed, w.ToComplete = int32(done), int32(total)
-	w.Stale, w.Behind, w.Faults = int32(st.Stale(v.ID)), s.m.behind(st, v), faults[v.ID]
+	w.Stale, w.Behind, w.Faults = int32(st.Stale(v.ID)), s.h.Reports.Behind(st, v), faults[v.ID]
 	if r := st.CanaryReplicas(v.ID); w.Canary != nil {
 		w.Canary.Desired, w.Canary.Running = int32(r.Desired), int32(r.Running)
 	}
@@ -318,35 +253,35 @@ func (s *service) serviceInfo(st *state.State, v spec.Service, faults map[string
 }
 
 func (s *service) RemoveService(ctx context.Context, req *connect.Request[shoalv1.RemoveServiceRequest]) (*connect.Response[shoalv1.RemoveServiceResponse], error) {
-	_, err := s.m.Propose(ctx, state.Command{RemoveService: &state.RemoveService{Ref: req.Msg.Ref}})
+	_, err := s.h.Propose(ctx, state.Command{RemoveService: &state.RemoveService{Ref: req.Msg.Ref}})
 	return connect.NewResponse(&shoalv1.RemoveServiceResponse{}), err
 }
 
 func (s *service) CreateTask(ctx context.Context, req *connect.Request[shoalv1.CreateTaskRequest]) (*connect.Response[shoalv1.CreateTaskResponse], error) {
 	nets, err := api.ToNetworkAttachments(req.Msg.Networks)
 	if err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	ts, err := api.ToTaskSpec(req.Msg.Spec)
 	if err == nil {
 		err = ts.TakeAPILabel(nil)
 	}
 	if err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	ports, err := api.ToPorts(req.Msg.Ports)
 	if err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
-	id := requestID(req.Msg.Id, req.Header())
+	id := leader.RequestID(req.Msg.Id, req.Header())
 	name := req.Msg.Name
 	if name == "" {
 		name = "task-" + id[:6]
 	}
 	cmd := state.Command{CreateTask: &state.CreateTask{ID: id, Name: name, Node: req.Msg.Node, Spec: ts, Networks: nets,
 		Ports: ports, Created: time.Now().UnixMilli(), Later: req.Msg.GetLater(), Docker: req.Msg.GetDocker()}}
-	res, err := s.createOnce(ctx, req.Header(), cmd, s.m.Propose)
-	if err := s.unlessMade(err, func(st *state.State) bool {
+	res, err := s.h.CreateOnce(ctx, req.Header(), cmd, s.h.Propose)
+	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Task(id)
 		res.Task = &v
 		return err == nil && v.ID == id && v.Name == name
@@ -358,15 +293,15 @@ func (s *service) CreateTask(ctx context.Context, req *connect.Request[shoalv1.C
 
 func (s *service) ListTasks(ctx context.Context, req *connect.Request[shoalv1.ListTasksRequest]) (*connect.Response[shoalv1.ListTasksResponse], error) {
 	r := req.Msg
-	about := subjects{tasks: r.Refs}
+	about := leader.Subjects{Tasks: r.Refs}
 	if r.Service != "" {
-		about.services = []string{r.Service}
+		about.Services = []string{r.Service}
 	}
-	if err := s.m.awaitReports(ctx, about); err != nil {
+	if err := s.h.Reports.Await(ctx, about); err != nil {
 		return nil, err
 	}
 	resp := &shoalv1.ListTasksResponse{}
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		f := state.TaskFilter{All: r.All}
 		if r.Service != "" {
 			v, err := st.Service(r.Service)
@@ -382,7 +317,7 @@ func (s *service) ListTasks(ctx context.Context, req *connect.Request[shoalv1.Li
 			}
 			f.Node = v.ID
 		}
-		ts, err := pick(r.Refs, func() []spec.Task { return st.Tasks(f) }, st.Task)
+		ts, err := leader.Pick(r.Refs, func() []spec.Task { return st.Tasks(f) }, st.Task)
 		faults := s.m.faultsByObject(st)
 		for _, t := range ts {
 			resp.Tasks = append(resp.Tasks, s.taskInfo(st, t, faults))
@@ -400,13 +335,13 @@ func (s *service) taskInfo(st *state.State, t spec.Task, faults map[string][]*sh
 }
 
 func (s *service) StopTask(ctx context.Context, req *connect.Request[shoalv1.StopTaskRequest]) (*connect.Response[shoalv1.StopTaskResponse], error) {
-	_, err := s.m.Propose(ctx, state.Command{StopTask: &state.StopTask{Ref: req.Msg.Ref, Remove: req.Msg.Remove, Stopping: api.ToStopping(req.Msg.Stopping)}})
+	_, err := s.h.Propose(ctx, state.Command{StopTask: &state.StopTask{Ref: req.Msg.Ref, Remove: req.Msg.Remove, Stopping: api.ToStopping(req.Msg.Stopping)}})
 	return connect.NewResponse(&shoalv1.StopTaskResponse{}), err
 }
 
 func (s *service) StartTask(ctx context.Context, req *connect.Request[shoalv1.StartTaskRequest]) (*connect.Response[shoalv1.StartTaskResponse], error) {
 	r := req.Msg
-	res, err := s.m.Propose(ctx, state.Command{StartTask: &state.StartTask{Ref: r.Ref, Run: int(r.Run), Restart: r.Restart, Attach: r.Attach,
+	res, err := s.h.Propose(ctx, state.Command{StartTask: &state.StartTask{Ref: r.Ref, Run: int(r.Run), Restart: r.Restart, Attach: r.Attach,
 		Stopping: api.ToStopping(r.Stopping), Now: time.Now().UnixMilli()}})
 	if err != nil {
 		return nil, err
@@ -415,7 +350,7 @@ func (s *service) StartTask(ctx context.Context, req *connect.Request[shoalv1.St
 }
 
 func (s *service) RenameTask(ctx context.Context, req *connect.Request[shoalv1.RenameTaskRequest]) (*connect.Response[shoalv1.RenameTaskResponse], error) {
-	res, err := s.m.Propose(ctx, state.Command{RenameTask: &state.RenameTask{Ref: req.Msg.Ref, Name: req.Msg.Name}})
+	res, err := s.h.Propose(ctx, state.Command{RenameTask: &state.RenameTask{Ref: req.Msg.Ref, Name: req.Msg.Name}})
 	if err != nil {
 		return nil, err
 	}
@@ -430,12 +365,12 @@ func (s *service) UpdateTask(ctx context.Context, req *connect.Request[shoalv1.U
 		c.Resources = &set
 	}
 	if a := req.Msg.Attached; a != nil {
-		c.Attached = &state.Attached{ID: a.Id, Labels: a.Labels, Unready: clip(a.GetUnready(), maxWord), Unpublish: a.GetUnpublish(), Aliases: map[string][]string{}}
+		c.Attached = &state.Attached{ID: a.Id, Labels: a.Labels, Unready: leader.Clip(a.GetUnready(), leader.MaxWord), Unpublish: a.GetUnpublish(), Aliases: map[string][]string{}}
 		for _, n := range a.Networks {
 			c.Attached.Aliases[n.Network] = n.Aliases
 		}
 	}
-	res, err := s.m.Propose(ctx, state.Command{UpdateTask: c})
+	res, err := s.h.Propose(ctx, state.Command{UpdateTask: c})
 	if err != nil {
 		return nil, err
 	}
@@ -443,12 +378,12 @@ func (s *service) UpdateTask(ctx context.Context, req *connect.Request[shoalv1.U
 }
 
 func (s *service) ListNodes(_ context.Context, req *connect.Request[shoalv1.ListNodesRequest]) (*connect.Response[shoalv1.ListNodesResponse], error) {
-	return readList(s, req.Msg, s.nodeList)
+	return leader.ReadList(s.h, req.Msg, s.nodeList)
 }
 
 func (s *service) nodeList(st *state.State, req *shoalv1.ListNodesRequest) (*shoalv1.ListNodesResponse, error) {
 	resp := &shoalv1.ListNodesResponse{}
-	ns, err := pick(req.Refs, st.Nodes, st.Node)
+	ns, err := leader.Pick(req.Refs, st.Nodes, st.Node)
 	dark, port := s.m.reach.Unreached(st), 0
 	if c, ok := st.Cluster(); ok {
 		port = c.DataPathPort
@@ -477,15 +412,15 @@ func (s *service) nodeInfo(n spec.Node) *shoalv1.NodeInfo {
 
 func (s *service) UpdateNode(ctx context.Context, req *connect.Request[shoalv1.UpdateNodeRequest]) (*connect.Response[shoalv1.UpdateNodeResponse], error) {
 	r := req.Msg
-	if r.Role != nil && *r.Role == spec.RoleWorker && !callOf(ctx).Repeats() {
-		if err := s.read(func(st *state.State) error { return s.lastManager(st, r.Ref, "made a worker") }); err != nil {
+	if r.Role != nil && *r.Role == spec.RoleWorker && !leader.CallOf(ctx).Repeats() {
+		if err := s.h.Answer(func(st *state.State) error { return s.lastManager(st, r.Ref, "made a worker") }); err != nil {
 			return nil, err
 		}
 		if err := s.retire(r.Ref); err != nil {
 			return nil, err
 		}
 	}
-	res, err := s.m.Propose(ctx, state.Command{UpdateNode: &state.UpdateNode{Ref: r.Ref, Name: r.Name, Role: r.Role, Availability: r.Availability, SetLabels: r.SetLabels, RemoveLabels: r.RemoveLabels}})
+	res, err := s.h.Propose(ctx, state.Command{UpdateNode: &state.UpdateNode{Ref: r.Ref, Name: r.Name, Role: r.Role, Availability: r.Availability, SetLabels: r.SetLabels, RemoveLabels: r.RemoveLabels}})
 	if err != nil {
 		return nil, err
 	}
@@ -497,7 +432,7 @@ func (s *service) UpdateNode(ctx context.Context, req *connect.Request[shoalv1.U
 // on it then. The leader hands over, and the next one does it.
 func (s *service) retire(ref string) error {
 	var n spec.Node
-	if err := s.read(func(st *state.State) (err error) { n, err = st.Node(ref); return err }); err != nil {
+	if err := s.h.Answer(func(st *state.State) (err error) { n, err = st.Node(ref); return err }); err != nil {
 		return err
 	}
 	if n.Role != spec.RoleManager {
@@ -507,7 +442,7 @@ func (s *service) retire(ref string) error {
 		if err := s.m.raft.LeadershipTransfer().Error(); err != nil {
 			return connect.NewError(connect.CodeUnavailable, fmt.Errorf("node %s is the leader, and no other manager can take over now: %w", n.Name, err))
 		}
-		return errNotLeader()
+		return leader.NotLeader()
 	}
 	s.m.managing(n.ID, false) // not to be added again meanwhile
 	if err := s.m.raft.RemoveServer(raft.ServerID(n.ID), 0, proposeTimeout).Error(); err != nil {
@@ -545,11 +480,11 @@ func (s *service) lastManager(st *state.State, ref, what string) error {
 }
 
 func (s *service) RemoveNode(ctx context.Context, req *connect.Request[shoalv1.RemoveNodeRequest]) (*connect.Response[shoalv1.RemoveNodeResponse], error) {
-	if first, repeated := firstResult(ctx); repeated {
-		return connect.NewResponse(&shoalv1.RemoveNodeResponse{}), errorOf(first)
+	if first, repeated := leader.FirstResult(ctx); repeated {
+		return connect.NewResponse(&shoalv1.RemoveNodeResponse{}), leader.ErrorOf(first)
 	}
 	var n spec.Node
-	err := s.read(func(st *state.State) (err error) {
+	err := s.h.Answer(func(st *state.State) (err error) {
 		if n, err = st.Node(req.Msg.Ref); err != nil {
 			return err
 		}
@@ -569,7 +504,7 @@ func (s *service) RemoveNode(ctx context.Context, req *connect.Request[shoalv1.R
 	}
 	if n.Role == spec.RoleManager {
 		if err := s.m.raft.RemoveServer(raft.ServerID(n.ID), 0, proposeTimeout).Error(); err != nil {
-			s.m.log.Warn("can't remove a Raft voter; retrying", "node", n.Name, "error", err)
+			s.h.Log.Warn("can't remove a Raft voter; retrying", "node", n.Name, "error", err)
 		}
 	}
 	return connect.NewResponse(&shoalv1.RemoveNodeResponse{}), nil
@@ -577,7 +512,7 @@ func (s *service) RemoveNode(ctx context.Context, req *connect.Request[shoalv1.R
 
 // AdmitManager lets a manager that has no store, or has lost it, begin anew.
 func (s *service) AdmitManager(_ context.Context, req *connect.Request[shoalv1.AdmitManagerRequest]) (*connect.Response[shoalv1.AdmitManagerResponse], error) {
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		n, ok := st.NodeByID(req.Msg.Node)
 		if !ok {
 			return &state.NotFoundError{Kind: "node", Ref: req.Msg.Node}
@@ -609,17 +544,14 @@ func clusterInfo(c state.Cluster) *shoalv1.Cluster {
 	return out
 }
 
-// Bounds of what a node may have the leader keep of what it says it can't do.
-const (
-	maxFaults = 1000
-	maxFault  = 2 << 10 // bytes of one
-)
+// maxFaults bounds what a node may have the leader keep of what it says it can't do.
+const maxFaults = 1000
 
 func bounded(fs []*shoalv1.ReportRequest_Fault) []*shoalv1.ReportRequest_Fault {
 	fs = fs[:min(len(fs), maxFaults)]
 	for _, f := range fs {
-		f.Object = f.Object[:min(len(f.Object), maxFault)]
-		f.Message = clip(f.Message, maxFault)
+		f.Object = f.Object[:min(len(f.Object), leader.MaxFault)]
+		f.Message = leader.Clip(f.Message, leader.MaxFault)
 		f.Cause = api.Cause(cause.Bounded(api.ToCause(f.Cause)))
 	}
 	return fs
@@ -629,12 +561,12 @@ func bounded(fs []*shoalv1.ReportRequest_Fault) []*shoalv1.ReportRequest_Fault {
 func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.ReportRequest]) (*connect.Response[shoalv1.ReportResponse], error) {
 	r := req.Msg
 	if !s.m.IsLeader() {
-		return nil, errNotLeader()
+		return nil, leader.NotLeader()
 	}
 	var known spec.Node
 	var volumes uint64
 	var err error
-	s.m.fsm.read(func(st *state.State) {
+	s.h.Read(func(st *state.State) {
 		var ok bool
 		volumes = st.VolumesIndex(r.Node)
 		if known, ok = st.NodeByID(r.Node); !ok {
@@ -643,15 +575,15 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	})
 	if err != nil {
 		// A deposed leader may not know of a node that joined since.
-		if verr := s.m.verify(); verr != nil {
+		if verr := s.h.Verify(); verr != nil {
 			return nil, verr
 		}
-		return nil, rpcError(err)
+		return nil, leader.Error(err)
 	}
 	bound(r)
-	now, err := withAddrs(known, r, s.m.level())
+	now, err := withAddrs(known, r, s.h.Level())
 	if err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	if now.Addr != known.Addr && !spec.InMesh(now.Addr) && answersAt(ctx, s.m.cfg.Peer, known) {
 		return nil, runsElsewhere(known)
@@ -659,7 +591,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	s.m.seen(r.Node)
 	s.m.halts(r.Node, r.Halting)
 	s.m.hearAddresses(known, r.GetAddresses()) // first, or Watch would show its old report as up to date
-	s.m.follows(r.Node, r.Applied)
+	s.h.Reports.Follows(r.Node, r.Applied)
 	s.m.conversions.Hear(r.Node, r.Applied, r.GetEncryptingWaits())
 	s.m.failing(r.Node, bounded(r.Faults))
 	s.m.finds(r.Node, r.Findings)
@@ -683,43 +615,43 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 		return nil, err
 	}
 	if known.Status != spec.NodeReady && !r.Wiring && !r.Halting || !now.SameOfItself(known) {
-		if err := s.m.spend(ctx, r.Node); err != nil {
+		if err := s.h.Reports.Spend(ctx, r.Node); err != nil {
 			return nil, err
 		}
 		if err := s.m.refreshNode(ctx, now); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.m.reach.Hear(ctx, r.Node, pathsOf(r), func() error { return s.m.spend(ctx, r.Node) }); err != nil {
+	if err := s.m.reach.Hear(ctx, r.Node, pathsOf(r), func() error { return s.h.Reports.Spend(ctx, r.Node) }); err != nil {
 		return nil, err
 	}
 	confirms := false
 	if r.GetTasksKnown() {
-		s.m.fsm.read(func(st *state.State) { confirms = st.Data().Unconfirmed(r.GetNode()) })
+		s.h.Read(func(st *state.State) { confirms = st.Data().Unconfirmed(r.GetNode()) })
 	}
 	if len(r.Tasks) > 0 || confirms {
 		cmd := &state.ReportTasks{Node: r.Node, Now: time.Now().UnixMilli(), Tasks: map[string]spec.TaskStatus{}}
 		cmd.Complete = confirms
-		level := s.m.level()
+		level := s.h.Level()
 		for id, t := range r.Tasks {
 			st, err := api.ToTaskStatus(t)
 			if err != nil {
-				return nil, invalid(fmt.Errorf("task %s: %w", id, err))
+				return nil, leader.Invalid(fmt.Errorf("task %s: %w", id, err))
 			}
 			st.Cause = cause.At(level, cause.Bounded(st.Cause))
 			cmd.Tasks[id] = st
 		}
 		if s.m.ownTasks(cmd); len(cmd.Tasks) > 0 || confirms {
-			if err := s.m.spend(ctx, r.Node); err != nil {
+			if err := s.h.Reports.Spend(ctx, r.Node); err != nil {
 				return nil, err
 			}
-			if _, err := s.m.Propose(ctx, state.Command{ReportTasks: cmd}); err != nil {
+			if _, err := s.h.Propose(ctx, state.Command{ReportTasks: cmd}); err != nil {
 				return nil, err
 			}
 		}
 	}
 	if r.TasksKnown {
-		s.m.tells(r.Node)
+		s.h.Reports.Tells(r.Node)
 	}
 	return connect.NewResponse(&shoalv1.ReportResponse{WantImages: s.m.holds(r), VolumesIndex: volumes}), nil
 }
@@ -733,12 +665,12 @@ func (s *service) CheckEndpoints(_ context.Context, req *connect.Request[shoalv1
 		e.Tenure = c.GetTenure()
 		var err error
 		if e.Addrs, err = api.Addrs("address", c.GetAddrs()); err != nil {
-			return nil, invalid(fmt.Errorf("endpoint of task %s: %w", e.Task, err))
+			return nil, leader.Invalid(fmt.Errorf("endpoint of task %s: %w", e.Task, err))
 		}
 		eps = append(eps, e)
 	}
 	resp := &shoalv1.CheckEndpointsResponse{}
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		for i, e := range eps {
 			if !st.Gave(e) {
 				resp.Wrong = append(resp.Wrong, uint32(i))

@@ -400,7 +400,7 @@ func TestProposeWhenFreeIsBounded(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	start := time.Now()
-	_, err := (&service{n.mgr}).CreateService(ctx, connect.NewRequest(svc("web", 1)))
+	_, err := (&service{n.mgr, n.mgr.host}).CreateService(ctx, connect.NewRequest(svc("web", 1)))
 	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), "web is being removed") {
 		t.Errorf("got %v", err)
 	}
@@ -539,7 +539,7 @@ func TestAssignmentStream(t *testing.T) {
 // next stream goes to the one that does, and continues.
 func TestStreamsEndWithTheTerm(t *testing.T) {
 	nodes := newCluster(t, 3)
-	l := leader(t, nodes)
+	l := leaderAmong(t, nodes)
 	f := without(nodes, l)[0]
 	ctx := testCtx(t)
 	as, err := f.ctl.Assignments(ctx, connect.NewRequest(&shoalv1.AssignmentsRequest{Node: f.node.ID}))
@@ -657,7 +657,7 @@ func TestReportsKeepNodesReady(t *testing.T) {
 	n.stop()
 	n.tune.DownRegardless = time.Second
 	n.start()
-	leader(t, []*simNode{n})
+	leaderAmong(t, []*simNode{n})
 	status := func() string {
 		resp, err := n.ctl.ListNodes(testCtx(t), connect.NewRequest(&shoalv1.ListNodesRequest{Refs: []string{"worker"}}))
 		if err != nil {
@@ -727,7 +727,7 @@ func TestWhatRanBeforeIsNotSaidToRun(t *testing.T) {
 	n.stop()
 	n.tune.FirstReports = time.Hour
 	n.start()
-	leader(t, []*simNode{n})
+	leaderAmong(t, []*simNode{n})
 	unknown := func(after string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)

@@ -22,7 +22,7 @@ func (s *service) ShowCluster(
 ) (*connect.Response[shoalv1.ShowClusterResponse], error) {
 	resp := &shoalv1.ShowClusterResponse{}
 	var managers []spec.Node
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		managers = st.NodesWhere(func(n *spec.Node) bool { return n.Role == spec.RoleManager })
 		c, _ := st.Cluster()
 		set := st.Settings()
@@ -50,7 +50,7 @@ func (s *service) UpdateCluster(
 		TaskHistory: in.TaskHistory, SnapshotEntries: in.GetSnapshotEntries(), TrailingEntries: in.GetTrailingEntries(),
 		Docker: in.GetDocker(), Updated: time.Now().UnixMilli(),
 	}}
-	_, err := s.m.Propose(ctx, state.Command{UpdateCluster: cmd})
+	_, err := s.h.Propose(ctx, state.Command{UpdateCluster: cmd})
 	return connect.NewResponse(&shoalv1.UpdateClusterResponse{}), err
 }
 

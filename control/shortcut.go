@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/internal/feature/users/calls"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/peer"
 )
 
@@ -25,9 +26,9 @@ type shortcut struct {
 // Do implements connect.HTTPClient.
 func (s shortcut) Do(r *http.Request) (*http.Response, error) {
 	s.f.mu.Lock()
-	leader, worker := s.f.leader, s.f.manager == nil
+	addr, worker := s.f.leader, s.f.manager == nil
 	s.f.mu.Unlock()
-	if !worker || leader == "" || r.GetBody == nil || !calls.Of(r.URL.Path).Has(calls.NodeRetries) ||
+	if !worker || addr == "" || r.GetBody == nil || !calls.Of(r.URL.Path).Has(calls.NodeRetries) ||
 		!peer.Allowed(r.URL.Path, peer.Worker) {
 		return s.via.Do(r)
 	}
@@ -42,8 +43,8 @@ func (s shortcut) Do(r *http.Request) (*http.Response, error) {
 		return c
 	}
 	ctx, cancel := context.WithCancel(r.Context())
-	answered := s.f.whenFound(leader, cancel)
-	resp, err := s.f.do(to(ctx, leader))
+	answered := s.f.whenFound(addr, cancel)
+	resp, err := s.f.do(to(ctx, addr))
 	if answered(); err != nil {
 		cancel()
 	} else {
@@ -53,8 +54,8 @@ func (s shortcut) Do(r *http.Request) (*http.Response, error) {
 	case r.Context().Err() != nil && err != nil && peer.Verb(r.URL.Path) != "Report":
 		return nil, err // the reports find out whether the leader is gone, or only slow
 	case err != nil:
-		s.f.forget(leader)
-	case resp.StatusCode == http.StatusOK && resp.Header.Get(notLeaderHeader) == "":
+		s.f.forget(addr)
+	case resp.StatusCode == http.StatusOK && resp.Header.Get(leader.NotLeaderHeader) == "":
 		return resp, nil
 	default:
 		resp.Body.Close()

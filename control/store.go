@@ -373,7 +373,7 @@ func (a Admission) Begin(dataDir, node string) error {
 	return durable.SyncDir(dataDir)
 }
 
-// note keeps what the last write came to.
+// Note keeps what the last write came to.
 func (s *store) note(err error) error {
 	if err == nil {
 		s.err.Store(nil)

@@ -80,7 +80,7 @@ func TestLostStoreDoesNotVote(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	nodes := newCluster(t, 3)
-	l := leader(t, nodes)
+	l := leaderAmong(t, nodes)
 	b := without(nodes, l)[0]
 	old := t.TempDir()
 	b.stop()
@@ -98,7 +98,7 @@ func TestLostStoreDoesNotVote(t *testing.T) {
 		}
 	}) {
 		k++
-		l = leader(t, nodes)
+		l = leaderAmong(t, nodes)
 		a := without(nodes, l)[1]
 		b = without(nodes, l)[0]
 		a.stop()
@@ -131,7 +131,7 @@ func TestLostStoreDoesNotVote(t *testing.T) {
 			t.Fatalf("%s: elected by a manager without a store", name)
 		}
 		l.start()
-		now := leader(t, []*simNode{a, l})
+		now := leaderAmong(t, []*simNode{a, l})
 		readmit(t, now, b)
 		eventually(t, name+": a voter again", func() error {
 			for _, n := range nodes {
@@ -147,7 +147,7 @@ func TestLostStoreDoesNotVote(t *testing.T) {
 		alike(t, nodes...)
 		// And now its vote counts.
 		now.stop()
-		next := leader(t, without(nodes, now))
+		next := leaderAmong(t, without(nodes, now))
 		var got []string
 		eventually(t, name+": networks", func() (err error) { got, err = networkNames(next); return err })
 		if !slices.Contains(got, x) {
@@ -205,7 +205,7 @@ func TestAlone(t *testing.T) {
 		if n.mgr == nil {
 			t.Fatalf("mark %q: %v", mark, n.lost)
 		}
-		leader(t, []*simNode{n})
+		leaderAmong(t, []*simNode{n})
 		if b, err := os.ReadFile(MarkPath(n.dir)); err != nil || !bytes.Contains(b, []byte(n.mgr.StoreID())) {
 			t.Errorf("after mark %q: %s, %v", mark, b, err)
 		}

@@ -22,7 +22,7 @@ func TestUnreadableEntry(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newCluster(t, 1)[0]
-			leader(t, []*simNode{n})
+			leaderAmong(t, []*simNode{n})
 			if err := n.mgr.raft.Apply([]byte(entry), time.Second).Error(); err != nil {
 				t.Fatal(err)
 			}

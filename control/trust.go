@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -54,34 +55,12 @@ func rootState(r *peer.Root) (state.Root, error) {
 	return out, nil
 }
 
-// Signer is the root that signs.
-func Signer(t *state.Trust) (*peer.Root, error) {
-	if t == nil || len(t.Roots) == 0 {
-		return nil, errors.New("the cluster has no CA")
-	}
-	r := t.Roots[len(t.Roots)-1]
-	return peer.ParseRoot(r.Cert, r.Key, r.Cross)
-}
-
-// Tokens are the join tokens as people type them.
-func Tokens(t *state.Trust, role string) peer.Token {
-	return peer.Token{Digest: t.Roots[len(t.Roots)-1].Digest, Secret: t.Tokens[role].Secret}
-}
-
-func roots(t *state.Trust) [][]byte {
-	var out [][]byte
-	for _, r := range t.Roots {
-		out = append(out, r.Cert)
-	}
-	return out
-}
-
 // TrustInfo is what of it every node must know: no key of a root, no token.
 func TrustInfo(t *state.Trust) *shoalv1.Trust {
 	if t == nil {
 		return nil
 	}
-	out := &shoalv1.Trust{Roots: roots(t), Signs: t.Roots[len(t.Roots)-1].Digest}
+	out := &shoalv1.Trust{Roots: leader.Roots(t), Signs: t.Roots[len(t.Roots)-1].Digest}
 	for _, k := range t.Gossip {
 		out.GossipKeys = append(out.GossipKeys, &shoalv1.GossipKey{Generation: k.Generation, Key: k.Key, Primary: k.Primary})
 	}
@@ -89,20 +68,6 @@ func TrustInfo(t *state.Trust) *shoalv1.Trust {
 		out.Encryption = api.Encryption(t.Encryption)
 	}
 	return out
-}
-
-func (s *service) trust() (*state.Trust, state.Cluster, error) {
-	var t *state.Trust
-	var c state.Cluster
-	err := s.read(func(st *state.State) error {
-		t = st.Trust()
-		c, _ = st.Cluster()
-		return nil
-	})
-	if err == nil && t == nil {
-		err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the cluster has no CA"))
-	}
-	return t, c, err
 }
 
 // role finds out what a join token is for. All are compared, in a time that does
@@ -131,52 +96,49 @@ func role(t *state.Trust, secret string) (string, error) {
 	return "", errors.New("the join token is wrong: 'shoal token show worker' (or manager) on a manager prints the current one")
 }
 
-// wrongTokenHeader, of an answer, says that the token was no good.
-const wrongTokenHeader = "Shoal-Wrong-Token"
-
 // dialBackTimeout bounds the look at whether a joining node can be reached.
 const dialBackTimeout = 3 * time.Second
 
 // JoinNode takes a node in, and certifies it with the role of its token. Of a
 // manager raft learns only once it says that it is ready.
 func (s *service) JoinNode(ctx context.Context, req *connect.Request[shoalv1.JoinNodeRequest]) (*connect.Response[shoalv1.JoinNodeResponse], error) {
-	t, cluster, err := s.trust()
+	t, cluster, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
 	as, err := role(t, req.Msg.Token)
 	if err != nil {
 		denied := connect.NewError(connect.CodePermissionDenied, err)
-		denied.Meta().Set(wrongTokenHeader, "1")
+		denied.Meta().Set(leader.WrongTokenHeader, "1")
 		return nil, denied
 	}
 	n, err := api.ToNode(req.Msg.Node)
 	if err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	if n.Role != "" && n.Role != as {
-		return nil, invalid(fmt.Errorf("the join token is for a %s, not for a %s: 'shoal token show %s' on a manager prints the right one", as, n.Role, n.Role))
+		return nil, leader.Invalid(fmt.Errorf("the join token is for a %s, not for a %s: 'shoal token show %s' on a manager prints the right one", as, n.Role, n.Role))
 	}
 	n.Role = as
 	if !n.Addr.IsValid() || n.ControlPort < 1 || n.ControlPort > 65535 || n.GossipPort < 1 || n.GossipPort > 65535 {
-		return nil, invalid(fmt.Errorf("node %s: address %s, control port %d, gossip port %d: want an address and ports from 1 to 65535", n.Name, n.Addr, n.ControlPort, n.GossipPort))
+		return nil, leader.Invalid(fmt.Errorf("node %s: address %s, control port %d, gossip port %d: want an address and ports from 1 to 65535", n.Name, n.Addr, n.ControlPort, n.GossipPort))
 	}
 	if c := req.Msg.Cluster; c != "" && c != cluster.ID {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("node %s belongs to cluster %s, this is cluster %s: run 'shoal leave --force' on it first", n.Name, c, cluster.ID))
 	}
 	pub, err := peer.CheckRequest(req.Msg.Csr)
 	if err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	if n.PublicKey, err = peer.MarshalPublic(pub); err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	if err := placeJoiner(ctx, &n, cluster, s.m.cfg.Node.Addr); err != nil {
 		return nil, err
 	}
 	n.Created = time.Now().UnixMilli()
 	n = s.m.withLevel(n, req.Msg.Node.GetLevel(), req.Msg.Node.GetBuild())
-	res, err := s.m.Propose(ctx, state.Command{UpsertNode: &state.UpsertNode{Node: n}})
+	res, err := s.h.Propose(ctx, state.Command{UpsertNode: &state.UpsertNode{Node: n}})
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +148,7 @@ func (s *service) JoinNode(ctx context.Context, req *connect.Request[shoalv1.Joi
 		return nil, err
 	}
 	resp := &shoalv1.JoinNodeResponse{Cluster: clusterInfo(cluster), Node: s.nodeInfo(joined), Certificate: cert, Trust: TrustInfo(t), Lock: lockFor(t, joined)}
-	err = s.read(func(st *state.State) error {
+	err = s.h.Answer(func(st *state.State) error {
 		resp.Managers = s.managers(st)
 		if cluster.Mesh {
 			for _, relay := range meshleader.Relays(st.Nodes()) {
@@ -219,15 +181,15 @@ func (s *service) certify(ctx context.Context, n spec.Node, pub crypto.PublicKey
 	fail := func(err error) (spec.Node, *shoalv1.Certificate, error) {
 		return n, nil, connect.NewError(connect.CodeInternal, fmt.Errorf("certificate for node %s: %w", n.Name, err))
 	}
-	t, cluster, err := s.trust()
+	t, cluster, err := s.h.Trust()
 	if err != nil {
 		return n, nil, err
 	}
-	root, err := Signer(t)
+	root, err := leader.Signer(t)
 	if err != nil {
 		return fail(err)
 	}
-	res, err := s.m.Propose(ctx, state.Command{Certify: &state.Certify{Node: n.ID, Role: n.Role, Root: root.Digest(), End: time.Now().Add(peer.CertificateLife).UnixMilli()}})
+	res, err := s.h.Propose(ctx, state.Command{Certify: &state.Certify{Node: n.ID, Role: n.Role, Root: root.Digest(), End: time.Now().Add(peer.CertificateLife).UnixMilli()}})
 	if err != nil {
 		return n, nil, err
 	}
@@ -235,7 +197,7 @@ func (s *service) certify(ctx context.Context, n spec.Node, pub crypto.PublicKey
 	if err != nil {
 		return fail(err)
 	}
-	return *res.Node, &shoalv1.Certificate{Chain: append([][]byte{der}, root.Chain()...), Roots: roots(t)}, nil
+	return *res.Node, &shoalv1.Certificate{Chain: append([][]byte{der}, root.Chain()...), Roots: leader.Roots(t)}, nil
 }
 
 // RenewCertificate certifies the caller again.
@@ -248,7 +210,7 @@ func (s *service) RenewCertificate(ctx context.Context, req *connect.Request[sho
 	if err != nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("node %s: %w", n.Name, err))
 	}
-	t, _, err := s.trust()
+	t, _, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
@@ -269,7 +231,7 @@ func lockFor(t *state.Trust, n spec.Node) *shoalv1.Lock {
 
 // UnlockKey tells the key that managers ask for after a start, or replaces it.
 func (s *service) UnlockKey(ctx context.Context, req *connect.Request[shoalv1.UnlockKeyRequest]) (*connect.Response[shoalv1.UnlockKeyResponse], error) {
-	t, _, err := s.trust()
+	t, _, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
@@ -277,7 +239,7 @@ func (s *service) UnlockKey(ctx context.Context, req *connect.Request[shoalv1.Un
 		return connect.NewResponse(&shoalv1.UnlockKeyResponse{Key: t.Unlock}), nil
 	}
 	key := NewUnlockKey()
-	res, err := s.m.Propose(ctx, noting(key, state.Command{RotateUnlock: &state.RotateUnlock{Key: key, Was: t.UnlockGeneration}}))
+	res, err := s.h.Propose(ctx, leader.Noting(key, state.Command{RotateUnlock: &state.RotateUnlock{Key: key, Was: t.UnlockGeneration}}))
 	if err != nil {
 		return nil, err
 	}
@@ -287,7 +249,7 @@ func (s *service) UnlockKey(ctx context.Context, req *connect.Request[shoalv1.Un
 // nodeByID finds a node by its whole ID.
 func (s *service) nodeByID(id string) (spec.Node, error) {
 	var out spec.Node
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		if st.RoleOf(id) == "" {
 			return &state.NotFoundError{Kind: "node", Ref: id}
 		}
@@ -311,7 +273,7 @@ func (s *service) LeaveNode(ctx context.Context, req *connect.Request[shoalv1.Le
 
 func checkRole(role string) error {
 	if role != spec.RoleManager && role != spec.RoleWorker {
-		return invalid(fmt.Errorf("role %q: use %s or %s", role, spec.RoleManager, spec.RoleWorker))
+		return leader.Invalid(fmt.Errorf("role %q: use %s or %s", role, spec.RoleManager, spec.RoleWorker))
 	}
 	return nil
 }
@@ -321,12 +283,12 @@ func (s *service) ShowToken(_ context.Context, req *connect.Request[shoalv1.Show
 	if err := checkRole(req.Msg.Role); err != nil {
 		return nil, err
 	}
-	t, _, err := s.trust()
+	t, _, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
-	resp := &shoalv1.ShowTokenResponse{Token: Tokens(t, req.Msg.Role).String(), SinceMs: t.Tokens[req.Msg.Role].Since}
-	err = s.read(func(st *state.State) error {
+	resp := &shoalv1.ShowTokenResponse{Token: leader.Tokens(t, req.Msg.Role).String(), SinceMs: t.Tokens[req.Msg.Role].Since}
+	err = s.h.Answer(func(st *state.State) error {
 		resp.Managers = s.managers(st)
 		if c, _ := st.Cluster(); c.Mesh {
 			resp.Entrances = meshleader.Entrances(st.Nodes())
@@ -341,13 +303,13 @@ func (s *service) RotateToken(ctx context.Context, req *connect.Request[shoalv1.
 	if err := checkRole(req.Msg.Role); err != nil {
 		return nil, err
 	}
-	t, _, err := s.trust()
+	t, _, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
 	secret := peer.NewSecret()
-	token := peer.Token{Digest: Tokens(t, req.Msg.Role).Digest, Secret: secret}.String()
-	res, err := s.m.Propose(ctx, noting(token, state.Command{RotateToken: &state.RotateToken{Role: req.Msg.Role, Secret: secret,
+	token := peer.Token{Digest: leader.Tokens(t, req.Msg.Role).Digest, Secret: secret}.String()
+	res, err := s.h.Propose(ctx, leader.Noting(token, state.Command{RotateToken: &state.RotateToken{Role: req.Msg.Role, Secret: secret,
 		OldHash: peer.HashSecret(t.Tokens[req.Msg.Role].Secret), Now: time.Now().UnixMilli()}}))
 	if err != nil {
 		return nil, err
@@ -379,7 +341,7 @@ func (m *Manager) progress(t *state.Trust, nodes []spec.Node) (waiting, lost []s
 
 // ShowCA tells of the roots.
 func (s *service) ShowCA(context.Context, *connect.Request[shoalv1.ShowCARequest]) (*connect.Response[shoalv1.ShowCAResponse], error) {
-	t, cluster, err := s.trust()
+	t, cluster, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
@@ -398,7 +360,7 @@ func (s *service) ShowCA(context.Context, *connect.Request[shoalv1.ShowCARequest
 		if resp.Old, err = info(t.Roots[0]); err != nil {
 			return nil, err
 		}
-		err = s.read(func(st *state.State) error {
+		err = s.h.Answer(func(st *state.State) error {
 			resp.Waiting, resp.Lost = s.m.progress(t, st.Nodes())
 			return nil
 		})
@@ -408,11 +370,11 @@ func (s *service) ShowCA(context.Context, *connect.Request[shoalv1.ShowCARequest
 
 // RotateCA makes another root; nodes move to it by themselves.
 func (s *service) RotateCA(ctx context.Context, _ *connect.Request[shoalv1.RotateCARequest]) (*connect.Response[shoalv1.RotateCAResponse], error) {
-	t, cluster, err := s.trust()
+	t, cluster, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
-	old, err := Signer(t)
+	old, err := leader.Signer(t)
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInternal, err)
 	}
@@ -424,7 +386,7 @@ func (s *service) RotateCA(ctx context.Context, _ *connect.Request[shoalv1.Rotat
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInternal, err)
 	}
-	res, err := s.m.Propose(ctx, noting(r.Digest, state.Command{RotateRoot: &state.RotateRoot{Root: r}}))
+	res, err := s.h.Propose(ctx, leader.Noting(r.Digest, state.Command{RotateRoot: &state.RotateRoot{Root: r}}))
 	if err != nil {
 		return nil, err
 	}

@@ -77,7 +77,7 @@ func attacker(t *testing.T, id, role string) *raft.NetworkTransport {
 // the same term.
 func TestRaftAttacks(t *testing.T) {
 	nodes := newCluster(t, 3)
-	l := leader(t, nodes)
+	l := leaderAmong(t, nodes)
 	f := without(nodes, l)[0]
 	term := l.mgr.raft.CurrentTerm()
 	header := func(id string) raft.RPCHeader {

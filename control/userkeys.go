@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -35,7 +36,7 @@ type logins struct {
 	whereabouts func() (managers, roots []string)
 }
 
-func (s *service) logins() logins { return logins{s.m.Propose, s.trust, s.m.Whereabouts} }
+func (s *service) logins() logins { return logins{s.h.Propose, s.h.Trust, s.m.Whereabouts} }
 
 // certify proposes a change of a user's key, and signs the key.
 func (l logins) certify(
@@ -55,7 +56,7 @@ func (l logins) sign(u spec.User, pub crypto.PublicKey) (*shoalv1.Login, error) 
 	if err != nil {
 		return nil, err
 	}
-	root, err := Signer(t)
+	root, err := leader.Signer(t)
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInternal, err)
 	}
@@ -64,7 +65,7 @@ func (l logins) sign(u spec.User, pub crypto.PublicKey) (*shoalv1.Login, error) 
 		return nil, connect.NewError(connect.CodeInternal, err)
 	}
 	out := &shoalv1.Login{
-		User: api.User(u), Cluster: cluster.ID, Certificate: &shoalv1.Certificate{Chain: [][]byte{der}, Roots: roots(t)},
+		User: api.User(u), Cluster: cluster.ID, Certificate: &shoalv1.Certificate{Chain: [][]byte{der}, Roots: leader.Roots(t)},
 	}
 	out.Managers, _ = l.whereabouts()
 	return out, nil
@@ -75,7 +76,7 @@ func (l logins) change(
 	ctx context.Context, c *state.ChangeUser, invitation string, credential *shoalv1.CredentialRequest,
 ) (res state.Result, _ *shoalv1.Login, err error) {
 	if credential == nil {
-		res, err = l.propose(ctx, noting(invitation, state.Command{ChangeUser: c}))
+		res, err = l.propose(ctx, leader.Noting(invitation, state.Command{ChangeUser: c}))
 		return res, nil, err
 	}
 	pub, err := peer.CheckRequest(credential.Csr)
@@ -83,14 +84,14 @@ func (l logins) change(
 		err = errors.New("a credential can last up to five years: use a time like 720h")
 	}
 	if err != nil {
-		return res, nil, invalid(err)
+		return res, nil, leader.Invalid(err)
 	}
 	now := time.Now().UnixMilli()
 	c.Credential = &spec.UserKey{
 		ID: peer.KeyID(pub), Device: "credential", Credential: true,
 		Created: now, End: now + cmp.Or(credential.ExpiresMs, peer.CertificateLife.Milliseconds()),
 	}
-	if res, err = l.propose(ctx, noting(invitation, state.Command{ChangeUser: c})); err != nil {
+	if res, err = l.propose(ctx, leader.Noting(invitation, state.Command{ChangeUser: c})); err != nil {
 		return res, nil, err
 	}
 	login, err := l.sign(*res.User, pub)
@@ -100,13 +101,13 @@ func (l logins) change(
 // outerOf returns addresses as spec.UserKey.Outer has them.
 func outerOf(addrs []string) (string, error) {
 	if len(addrs) > maxOuterOfKey {
-		return "", invalid(fmt.Errorf("a context can have %d outer IP addresses: use host names", maxOuterOfKey))
+		return "", leader.Invalid(fmt.Errorf("a context can have %d outer IP addresses: use host names", maxOuterOfKey))
 	}
 	var out []string
 	for _, text := range addrs {
 		a, err := netip.ParseAddr(text)
 		if err != nil {
-			return "", invalid(fmt.Errorf("outer address %.60q is no IP address", text))
+			return "", leader.Invalid(fmt.Errorf("outer address %.60q is no IP address", text))
 		}
 		out = append(out, a.WithZone("").Unmap().String())
 	}

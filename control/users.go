@@ -22,6 +22,7 @@ import (
 	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -40,7 +41,7 @@ func rightsOf(in *shoalv1.User) (*spec.User, error) {
 	for _, text := range in.GetGrants() {
 		g, err := spec.ParseGrant(text)
 		if err != nil {
-			return nil, invalid(err)
+			return nil, leader.Invalid(err)
 		}
 		u.Grants = append(u.Grants, g.String())
 	}
@@ -52,13 +53,13 @@ func rightsOf(in *shoalv1.User) (*spec.User, error) {
 // invite gives a user a new invitation, and returns its text.
 func (s *service) invite(u *spec.User, expiresMs int64) (string, error) {
 	if expiresMs < 0 || expiresMs > maxInvitationLife.Milliseconds() {
-		return "", invalid(errors.New("an invitation can last up to 90 days: use a time like 30m or 48h"))
+		return "", leader.Invalid(errors.New("an invitation can last up to 90 days: use a time like 30m or 48h"))
 	}
-	t, _, err := s.trust()
+	t, _, err := s.h.Trust()
 	if err != nil {
 		return "", err
 	}
-	i := peer.Invitation{Token: peer.Token{Digest: Tokens(t, "").Digest, Secret: peer.NewSecret()}}
+	i := peer.Invitation{Token: peer.Token{Digest: leader.Tokens(t, "").Digest, Secret: peer.NewSecret()}}
 	i.Managers, _ = s.m.Whereabouts()
 	u.Invitation = peer.HashSecret(i.Secret)
 	u.InvitationEnd = time.Now().UnixMilli() + cmp.Or(expiresMs, invitationLife.Milliseconds())
@@ -82,7 +83,7 @@ func (m *Manager) Whereabouts() (managers, roots []string) {
 
 // Authority returns the root that signs, as this manager knows it.
 func (m *Manager) Authority() (root *peer.Root, err error) {
-	m.fsm.read(func(st *state.State) { root, err = Signer(st.Trust()) })
+	m.fsm.read(func(st *state.State) { root, err = leader.Signer(st.Trust()) })
 	return root, err
 }
 
@@ -148,8 +149,8 @@ func (s *service) ListUsers(
 	_ context.Context, req *connect.Request[shoalv1.ListUsersRequest],
 ) (*connect.Response[shoalv1.ListUsersResponse], error) {
 	resp := &shoalv1.ListUsersResponse{}
-	err := s.read(func(st *state.State) error {
-		users, err := pick(req.Msg.Refs, st.Users, st.User)
+	err := s.h.Answer(func(st *state.State) error {
+		users, err := leader.Pick(req.Msg.Refs, st.Users, st.User)
 		for _, u := range users {
 			resp.Users = append(resp.Users, withUsage(st, u))
 		}
@@ -162,7 +163,7 @@ func (s *service) ListUsers(
 func (s *service) RemoveUser(
 	ctx context.Context, req *connect.Request[shoalv1.RemoveUserRequest],
 ) (*connect.Response[shoalv1.RemoveUserResponse], error) {
-	_, err := s.m.Propose(ctx, state.Command{ChangeUser: &state.ChangeUser{Ref: req.Msg.Ref, Remove: true}})
+	_, err := s.h.Propose(ctx, state.Command{ChangeUser: &state.ChangeUser{Ref: req.Msg.Ref, Remove: true}})
 	return connect.NewResponse(&shoalv1.RemoveUserResponse{}), err
 }
 
@@ -172,7 +173,7 @@ func (s *service) AcceptInvitation(
 ) (*connect.Response[shoalv1.Login], error) {
 	pub, err := peer.CheckRequest(req.Msg.Csr)
 	if err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	now := time.Now()
 	key := spec.UserKey{
@@ -180,19 +181,19 @@ func (s *service) AcceptInvitation(
 		End: now.Add(peer.CertificateLife).UnixMilli(), Invitation: peer.HashSecret(req.Msg.Secret),
 	}
 	var users []spec.User
-	if err := s.read(func(st *state.State) error { users = st.Users(); return nil }); err != nil {
+	if err := s.h.Answer(func(st *state.State) error { users = st.Users(); return nil }); err != nil {
 		return nil, err
 	}
 	u, change, why := invited(users, key)
-	if a := actOf(ctx); a != nil && u.ID != "" {
-		if a.entry.Object = u.Name; why == "" {
-			a.entry.User, a.entry.Via = u.Name, access.ViaContext
+	if a := leader.ActOf(ctx); a != nil && u.ID != "" {
+		if a.Entry.Object = u.Name; why == "" {
+			a.Entry.User, a.Entry.Via = u.Name, access.ViaContext
 		}
 	}
 	if why != "" {
 		denied := connect.NewError(connect.CodePermissionDenied, fmt.Errorf(
 			"the invitation %s: an admin makes another with %s", why, advice.Invite.For(cmp.Or(u.Name, "USER"))))
-		denied.Meta().Set(wrongTokenHeader, "1")
+		denied.Meta().Set(leader.WrongTokenHeader, "1")
 		return nil, denied
 	}
 	return s.logins().certify(ctx, change, pub)
@@ -223,19 +224,19 @@ func (s *service) RenewLogin(
 ) (*connect.Response[shoalv1.Login], error) {
 	pub, err := peer.CheckRequest(req.Msg.Csr)
 	if err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
-	a := actOf(ctx)
-	if a == nil || a.user.ID == "" || peer.KeyID(pub) != a.actor.Key {
-		return nil, invalid(errors.New("only a user can renew a certificate, for the key that the call comes with"))
+	a := leader.ActOf(ctx)
+	if a == nil || a.User.ID == "" || peer.KeyID(pub) != a.Actor.Key {
+		return nil, leader.Invalid(errors.New("only a user can renew a certificate, for the key that the call comes with"))
 	}
-	key := &spec.UserKey{ID: a.actor.Key, End: time.Now().Add(peer.CertificateLife).UnixMilli()}
-	if s.m.level() >= spec.LevelTeams {
+	key := &spec.UserKey{ID: a.Actor.Key, End: time.Now().Add(peer.CertificateLife).UnixMilli()}
+	if s.h.Level() >= spec.LevelTeams {
 		if key.Outer, err = outerOf(req.Msg.OuterAddrs); err != nil {
 			return nil, err
 		}
 	}
-	return s.logins().certify(ctx, &state.ChangeUser{Ref: a.user.ID, RenewKey: key}, pub)
+	return s.logins().certify(ctx, &state.ChangeUser{Ref: a.User.ID, RenewKey: key}, pub)
 }
 
 // ShowLogin returns the user who calls.
@@ -243,8 +244,8 @@ func (s *service) ShowLogin(
 	ctx context.Context, _ *connect.Request[shoalv1.ShowLoginRequest],
 ) (*connect.Response[shoalv1.ShowLoginResponse], error) {
 	resp := &shoalv1.ShowLoginResponse{}
-	if u := userOf(ctx); u.ID != "" {
-		s.m.fsm.read(func(st *state.State) { resp.User = withUsage(st, u) })
+	if u := leader.UserOf(ctx); u.ID != "" {
+		s.h.Read(func(st *state.State) { resp.User = withUsage(st, u) })
 	}
 	return connect.NewResponse(resp), nil
 }
@@ -262,16 +263,16 @@ func pageToken(t *state.Trust, key string, end int64) string {
 func (s *service) ShowPageToken(
 	ctx context.Context, _ *connect.Request[shoalv1.ShowPageTokenRequest],
 ) (*connect.Response[shoalv1.ShowPageTokenResponse], error) {
-	t, _, err := s.trust()
+	t, _, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
-	if userOf(ctx).ID == "" {
+	if leader.UserOf(ctx).ID == "" {
 		return nil, connect.NewError(connect.CodeFailedPrecondition,
 			errors.New("only users have personal tokens: run this in a context that was added with an invitation"))
 	}
 	end := time.Now().Add(pageTokenLife).UnixMilli()
-	token := strings.ToUpper(pageTokenPrefix) + pageToken(t, actOf(ctx).actor.Key, end)[len(pageTokenPrefix):]
+	token := strings.ToUpper(pageTokenPrefix) + pageToken(t, leader.ActOf(ctx).Actor.Key, end)[len(pageTokenPrefix):]
 	return connect.NewResponse(&shoalv1.ShowPageTokenResponse{Token: token, EndMs: end}), nil
 }
 
@@ -279,7 +280,7 @@ func (s *service) ShowPageToken(
 func (s *service) CheckPageToken(
 	_ context.Context, req *connect.Request[shoalv1.CheckPageTokenRequest],
 ) (*connect.Response[shoalv1.CheckPageTokenResponse], error) {
-	t, _, err := s.trust()
+	t, _, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -25,7 +26,7 @@ type moveProgress struct {
 	of map[string]*shoalv1.SyncVolumesRequest_Step // by the move's ID
 }
 
-// note keeps the steps of the moves that a node is the target of, and forgets those of moves that have ended.
+// Note keeps the steps of the moves that a node is the target of, and forgets those of moves that have ended.
 func (p *moveProgress) note(moves []spec.VolumeMove, node string, steps []*shoalv1.SyncVolumesRequest_Step) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,7 +78,7 @@ func wireCopies(copies []state.VolumeCopy) (out []*shoalv1.VolumeCopy) {
 
 // ListVolumes tells where the volumes are, what is being moved, and what needs attention.
 func (s *service) ListVolumes(_ context.Context, req *connect.Request[shoalv1.ListVolumesRequest]) (*connect.Response[shoalv1.ListVolumesResponse], error) {
-	return readList(s, req.Msg, s.volumeList)
+	return leader.ReadList(s.h, req.Msg, s.volumeList)
 }
 
 func (s *service) volumeList(st *state.State, req *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error) {
@@ -112,21 +113,21 @@ func (s *service) volumeList(st *state.State, req *shoalv1.ListVolumesRequest) (
 func (s *service) MoveVolume(ctx context.Context, req *connect.Request[shoalv1.MoveVolumeRequest]) (*connect.Response[shoalv1.MoveVolumeResponse], error) {
 	r := req.Msg
 	if err := spec.ValidateVolumeName(r.Name); err != nil {
-		return nil, invalid(err)
+		return nil, leader.Invalid(err)
 	}
 	if r.GetGiveUp() && (r.GetFrom() == "" || r.GetTo() != "" || r.GetCancel()) {
-		return nil, invalid(errors.New("giving a volume up takes only its name and its node"))
+		return nil, leader.Invalid(errors.New("giving a volume up takes only its name and its node"))
 	}
 	if !r.GetGiveUp() && r.Cancel != (r.To == "") {
-		return nil, invalid(errors.New("move of a volume: either name the node to move it to, or cancel the move"))
+		return nil, leader.Invalid(errors.New("move of a volume: either name the node to move it to, or cancel the move"))
 	}
-	res, err := s.m.Propose(ctx, state.Command{MoveVolume: &state.MoveVolume{ID: requestID(r.Id, req.Header()),
+	res, err := s.h.Propose(ctx, state.Command{MoveVolume: &state.MoveVolume{ID: leader.RequestID(r.Id, req.Header()),
 		Name: r.Name, From: r.From, To: r.To, Cancel: r.Cancel, GiveUp: r.GetGiveUp(), Now: time.Now().UnixMilli()}})
 	if err != nil {
 		return nil, err
 	}
 	resp := &shoalv1.MoveVolumeResponse{}
-	s.m.fsm.read(func(st *state.State) { resp.Move = s.moveInfo(st, *res.Move) })
+	s.h.Read(func(st *state.State) { resp.Move = s.moveInfo(st, *res.Move) })
 	return connect.NewResponse(resp), nil
 }
 
@@ -142,9 +143,9 @@ func (s *service) SyncVolumes(ctx context.Context, req *connect.Request[shoalv1.
 	limit := time.NewTimer(syncWait)
 	defer limit.Stop()
 	for wait := r.Wait; ; {
-		changed := s.m.fsm.next()
+		changed := s.h.Changed()
 		resp := &shoalv1.SyncVolumesResponse{}
-		err := s.read(func(st *state.State) error {
+		err := s.h.Answer(func(st *state.State) error {
 			resp.Index, resp.Changed = st.Index(), st.VolumesIndex(r.Node)
 			if wait = wait && resp.Changed <= r.Index; wait {
 				return nil
@@ -193,10 +194,10 @@ func answerNeeds(data state.Data, r *shoalv1.SyncVolumesRequest, resp *shoalv1.S
 // reportVolumes proposes what is new in a node's request.
 func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesRequest) error {
 	if len(r.Volumes) > state.MaxNodeVolumes || max(len(r.Steps), len(r.GetLocate())) > state.MaxNodeVolumes {
-		return invalid(fmt.Errorf("a node may report %d volumes at most", state.MaxNodeVolumes))
+		return leader.Invalid(fmt.Errorf("a node may report %d volumes at most", state.MaxNodeVolumes))
 	}
 	cmd := &state.ReportVolumes{Node: r.Node, Index: r.Index, Now: time.Now().UnixMilli()}
-	err := s.read(func(st *state.State) error {
+	err := s.h.Answer(func(st *state.State) error {
 		if st.RoleOf(r.Node) == "" {
 			return &state.NotFoundError{Kind: "node", Ref: r.Node}
 		}
@@ -208,7 +209,7 @@ func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesReque
 			for _, v := range r.Volumes {
 				list = append(list, state.FoundVolume{Name: v.GetName(), Empty: v.GetEmpty(), Mounted: v.GetMounted(), Created: v.GetCreatedMs()})
 				if st.Level() >= spec.LevelUsers {
-					list[len(list)-1].Stack = clip(v.GetStack(), maxWord)
+					list[len(list)-1].Stack = leader.Clip(v.GetStack(), leader.MaxWord)
 				}
 				if st.Level() >= state.LevelData {
 					list[len(list)-1].Lost, list[len(list)-1].Imported = v.GetLost(), v.GetImported()
@@ -218,7 +219,7 @@ func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesReque
 		}
 		s.m.moving.note(st.Moves(), r.Node, r.Steps)
 		for _, w := range r.Steps {
-			step := state.MoveStep{Move: w.GetMove(), Result: w.GetResult(), Message: cut(w.GetMessage(), maxSaid)}
+			step := state.MoveStep{Move: w.GetMove(), Result: w.GetResult(), Message: leader.Cut(w.GetMessage(), leader.MaxSaid)}
 			if st.ExpectsStep(r.Node, step) && !slices.ContainsFunc(cmd.Steps, func(o state.MoveStep) bool { return o.Move == step.Move }) {
 				cmd.Steps = append(cmd.Steps, step)
 			}
@@ -226,14 +227,14 @@ func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesReque
 		return nil
 	})
 	if err == nil && len(r.Steps) > 0 {
-		s.m.tellNews() // of the copied bytes
+		s.h.Reports.TellNews() // of the copied bytes
 	}
 	if err != nil || len(cmd.Found)+len(cmd.Gone)+len(cmd.Steps) == 0 {
 		return err
 	}
-	if err := s.m.spend(ctx, r.Node); err != nil {
+	if err := s.h.Reports.Spend(ctx, r.Node); err != nil {
 		return err
 	}
-	_, err = s.m.Propose(ctx, state.Command{ReportVolumes: cmd})
+	_, err = s.h.Propose(ctx, state.Command{ReportVolumes: cmd})
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -32,17 +33,17 @@ func (s *service) Watch(ctx context.Context, req *connect.Request[shoalv1.WatchR
 	r := req.Msg
 	n := len(r.Services) + len(r.Tasks) + len(r.Addresses.GetRefs()) + len(r.Nodes.GetRefs())
 	if n > maxWatched || n == 0 && r.Volumes == nil && r.Addresses == nil && r.Nodes == nil {
-		return invalid(fmt.Errorf("watch: name services or tasks, %d at most", maxWatched))
+		return leader.Invalid(fmt.Errorf("watch: name services or tasks, %d at most", maxWatched))
 	}
-	term, err := s.m.sureTerm()
+	term, err := s.h.Term()
 	if err != nil {
 		return err
 	}
-	var about subjects
+	var about leader.Subjects
 	if r.Volumes == nil && r.Addresses == nil && r.Nodes == nil {
-		about = subjects{r.Services, r.Tasks}
+		about = leader.Subjects{Services: r.Services, Tasks: r.Tasks}
 	}
-	if err := s.m.awaitReports(ctx, about); err != nil {
+	if err := s.h.Reports.Await(ctx, about); err != nil {
 		return err
 	}
 	alive := time.NewTicker(s.m.cfg.Tuning.Alive)
@@ -51,11 +52,11 @@ func (s *service) Watch(ctx context.Context, req *connect.Request[shoalv1.WatchR
 	defer s.m.watching.Add(-1)
 	var sent []byte
 	for again := true; ; {
-		changed, news := s.m.fsm.next(), s.m.news()
+		changed, news := s.h.Changed(), s.h.Reports.News()
 		began := time.Now()
 		var now *shoalv1.WatchResponse
 		var work time.Duration
-		if err := s.read(func(st *state.State) (err error) {
+		if err := s.h.Answer(func(st *state.State) (err error) {
 			locked := time.Now()
 			now, err = s.watched(st, r)
 			work = time.Since(locked)
@@ -81,7 +82,7 @@ func (s *service) Watch(ctx context.Context, req *connect.Request[shoalv1.WatchR
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-term.Done():
-			return errNotLeader()
+			return leader.NotLeader()
 		case <-changed:
 		case <-news:
 		case <-alive.C:
@@ -132,23 +133,10 @@ func (s *service) watched(st *state.State, req *shoalv1.WatchRequest) (*shoalv1.
 		watchList(st, req.Nodes, s.nodeList, &out.Nodes))
 }
 
-// A lister makes the answer to a request for a list, for the list's own call and for Watch.
-type lister[Q, A any] func(*state.State, *Q) (*A, error)
-
 // watchList puts a list into out, unless req is nil.
-func watchList[Q, A any](st *state.State, req *Q, list lister[Q, A], out **A) (err error) {
+func watchList[Q, A any](st *state.State, req *Q, list leader.Lister[Q, A], out **A) (err error) {
 	if req != nil {
 		*out, err = list(st, req)
 	}
 	return err
-}
-
-// readList answers a list's own call.
-func readList[Q, A any](s *service, req *Q, list lister[Q, A]) (*connect.Response[A], error) {
-	var out *A
-	err := s.read(func(st *state.State) (err error) {
-		out, err = list(st, req)
-		return err
-	})
-	return connect.NewResponse(out), err
 }

@@ -147,10 +147,10 @@ func TestWatchOfLists(t *testing.T) {
 	must(n.ctl.MoveVolume(testCtx(t), connect.NewRequest(&shoalv1.MoveVolumeRequest{Name: "data", To: n.node.ID})))
 	until("a move", func(r *shoalv1.WatchResponse) bool { return len(r.Volumes.Moves) == 1 })
 
-	news := n.mgr.news()
+	news := n.mgr.host.Reports.News()
 	must(worker.Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID,
 		Addresses: []*shoalv1.AddressState{{Id: id, Held: true}}})))
-	if news == n.mgr.news() {
+	if news == n.mgr.host.Reports.News() {
 		t.Error("a new holder doesn't wake the streams")
 	}
 	until("a holder", func(r *shoalv1.WatchResponse) bool { return len(r.Addresses.Addresses[0].Status.Holders) == 1 })
@@ -167,7 +167,7 @@ func TestWatchOfLists(t *testing.T) {
 // TestWatchEndsWithTheTerm: who watches is sent to the next leader.
 func TestWatchEndsWithTheTerm(t *testing.T) {
 	nodes := newCluster(t, 3)
-	l := leader(t, nodes)
+	l := leaderAmong(t, nodes)
 	f := without(nodes, l)[0]
 	until, end := f.watch(t, &shoalv1.WatchRequest{Services: []string{"none"}})
 	until("nothing", func(r *shoalv1.WatchResponse) bool { return len(r.Services) == 0 })
