@@ -11,7 +11,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
+	usersleader "github.com/shoalnet/shoal/internal/feature/users/onleader"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -27,7 +27,7 @@ func (s *service) CheckChanges(ctx context.Context, req *connect.Request[shoalv1
 		return nil, leader.Error(err)
 	}
 	resp := &shoalv1.CheckChangesResponse{}
-	quota := newQuotaCheck(st, leader.UserOf(ctx))
+	quota := usersleader.NewQuotaCheck(st, leader.UserOf(ctx))
 	for _, ch := range req.Msg.Changes {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -35,7 +35,7 @@ func (s *service) CheckChanges(ctx context.Context, req *connect.Request[shoalv1
 		result := &shoalv1.CheckChangesResponse_Result{}
 		var private []state.Private
 		var refusal *connect.Error
-		if private, result.Warnings, err = s.mayChange(ctx, st, ch); err == nil {
+		if private, result.Warnings, err = s.MayChange(ctx, st, ch); err == nil {
 			err = s.try(st, ch, private, result)
 		}
 		if errors.As(err, &refusal) {
@@ -43,70 +43,14 @@ func (s *service) CheckChanges(ctx context.Context, req *connect.Request[shoalv1
 		} else if err != nil {
 			return nil, err
 		}
-		quota.step(len(resp.Results))
+		quota.Step(len(resp.Results))
 		resp.Results = append(resp.Results, result)
 	}
-	if step, refusal := quota.verdict(); refusal != nil {
+	if step, refusal := quota.Verdict(); refusal != nil {
 		resp.Results[step].Code, resp.Results[step].Error = uint32(refusal.Code()), refusal.Message()
-		_ = s.m.record(ctx, refusedChange(st, leader.ActOf(ctx), req.Msg.Changes[step], refusal), nil) // refused either way
+		s.RecordRefusal(ctx, st, req.Msg.Changes[step], refusal)
 	}
 	return connect.NewResponse(resp), nil
-}
-
-// quotaCheck follows a user's usage through the steps of a deploy.
-type quotaCheck struct {
-	st          *state.State
-	user        spec.User
-	first, last rights.Usage
-	excess      error // of the first step that exceeds the quota
-	at          int   // that step
-}
-
-func newQuotaCheck(st *state.State, u spec.User) *quotaCheck {
-	q := &quotaCheck{st: st, user: u}
-	if len(u.Quota) > 0 {
-		q.first = rights.Of(st, u).Usage()
-		q.last = q.first
-	}
-	return q
-}
-
-// step looks at the state after a step.
-func (q *quotaCheck) step(i int) {
-	if len(q.user.Quota) == 0 {
-		return
-	}
-	scope := rights.Of(q.st, q.user)
-	now := scope.Usage()
-	if q.excess == nil {
-		q.excess, q.at = scope.Excess(q.last, now), i
-	}
-	q.last = now
-}
-
-// verdict returns the step that the managers would refuse. The refusal has the figures of the whole deploy, if that
-// exceeds the quota in the end.
-func (q *quotaCheck) verdict() (step int, refusal *connect.Error) {
-	if q.excess != nil {
-		errors.As(cmp.Or(rights.Of(q.st, q.user).Excess(q.first, q.last), q.excess), &refusal)
-	}
-	return q.at, refusal
-}
-
-// mayChange refuses a change that goes beyond the caller's stacks, and records that.
-func (s *service) mayChange(
-	ctx context.Context, st *state.State, ch *shoalv1.Change,
-) (_ []state.Private, warnings []string, _ error) {
-	u := leader.UserOf(ctx)
-	if u.Role != spec.RoleDeploy {
-		return nil, nil, nil
-	}
-	scope := rights.Of(st, u)
-	err := leader.AsError(scope.CheckChange(ch))
-	if connect.CodeOf(err) == connect.CodePermissionDenied {
-		_ = s.m.record(ctx, refusedChange(st, leader.ActOf(ctx), ch, err), nil) // the change is refused either way
-	}
-	return scope.Private(), scope.Warnings(), err
 }
 
 // try does to a copy of the state what Propose would do to the real one. It notes in result whether the

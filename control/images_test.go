@@ -13,66 +13,6 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-const (
-	digestA = "sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
-	digestB = "sha256:bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
-	digestC = "sha256:cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc"
-)
-
-// TestFindImage: names mean what the latest manager says, never a worker; a digest is
-// taken from whichever node is up and has it.
-func TestFindImage(t *testing.T) {
-	m := &Manager{images: map[string]heldImages{}}
-	nodes := []spec.Node{{ID: "m1", Role: spec.RoleManager, Status: spec.NodeReady}, {ID: "m2", Role: spec.RoleManager, Status: spec.NodeReady},
-		{ID: "w1", Name: "node3", Role: spec.RoleWorker, Status: spec.NodeReady}, {ID: "w2", Role: spec.RoleWorker, Status: spec.NodeDown}}
-	held := func(node string, sum uint64, images ...*shoalv1.HeldImage) bool {
-		return m.holds(&shoalv1.ReportRequest{Node: node, ImagesSum: sum, Images: images})
-	}
-	const web, own = "docker.io/library/web:1", "docker.io/library/own:1"
-	if !held("m1", 1) {
-		t.Error("the list of a node with unknown images isn't asked for")
-	}
-	held("m1", 1, &shoalv1.HeldImage{Name: web, Digest: digestA, SinceMs: 1})
-	held("m2", 2, &shoalv1.HeldImage{Name: web, Digest: digestB, SinceMs: 2})
-	held("w1", 3, &shoalv1.HeldImage{Name: web, Digest: digestC, SinceMs: 3}, &shoalv1.HeldImage{Name: own, Digest: digestB, SinceMs: 3}, nil, &shoalv1.HeldImage{Name: strings.Repeat("x", 1<<20)})
-	held("w2", 4, &shoalv1.HeldImage{Name: web, Digest: digestB})
-	if held("m1", 1) {
-		t.Error("the list is asked for again, though it is known")
-	}
-	for _, c := range []struct {
-		image, digest string
-		nodes         []string
-		worker        string
-	}{
-		{"web:1", digestB, []string{"m2", "w1"}, ""},
-		{"web:1@" + digestA, digestA, []string{"m1"}, ""},
-		{"any@" + digestC, digestC, []string{"w1"}, ""},
-		{"own:1", "", nil, "node3"},
-		{"web", "", nil, ""},
-	} {
-		f, err := m.findImage(c.image, nodes)
-		if err != nil || f.digest != c.digest || !slices.Equal(f.nodes, c.nodes) || f.worker != c.worker {
-			t.Errorf("%s: %+v, %v; want %+v", c.image, f, err, c)
-		}
-	}
-	if _, err := m.findImage("Web::1", nodes); err == nil {
-		t.Error("a name that is none is accepted")
-	}
-	held("m2", 0) // it removed them, or is older now
-	if f, err := m.findImage("web:1", nodes); err != nil || f.digest != digestA {
-		t.Errorf("after the latest is gone: %+v, %v", f, err)
-	}
-	// A copy counts as pulled only if no manager has loaded it.
-	held("m2", 7, &shoalv1.HeldImage{Name: web, Digest: digestA, SinceMs: 900, Pulled: true})
-	if f, err := m.findImage("web:1", nodes); err != nil || f.pulled != 0 {
-		t.Errorf("loaded on one manager, pulled on another: %+v, %v", f, err)
-	}
-	held("m1", 0)
-	if f, err := m.findImage("web:1", nodes); err != nil || f.pulled != 900 {
-		t.Errorf("only pulled: %+v, %v", f, err)
-	}
-}
-
 // TestImagePermits: a worker is permitted to read the images of its own tasks, those that
 // were pulled with a login only if its task has one, and a permit is good for nothing else.
 func TestImagePermits(t *testing.T) {
@@ -85,7 +25,7 @@ func TestImagePermits(t *testing.T) {
 	if _, err := c.Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.1", ControlPort: 2377, GossipPort: 7946, Containers: true, Level: state.Level})); err != nil {
 		t.Fatal(err)
 	}
-	n.mgr.holds(&shoalv1.ReportRequest{Node: n.node.ID, ImagesSum: 1, Images: []*shoalv1.HeldImage{{Name: "docker.io/library/web:1", Digest: digestA}, {Name: "docker.io/library/other:1", Digest: digestB}}})
+	n.mgr.service.Holds(&shoalv1.ReportRequest{Node: n.node.ID, ImagesSum: 1, Images: []*shoalv1.HeldImage{{Name: "docker.io/library/web:1", Digest: digestA}, {Name: "docker.io/library/other:1", Digest: digestB}}})
 	for _, auth := range []string{"", "e30="} {
 		req := svc("web"+strings.ToLower(strings.TrimSuffix(auth, "=")), 1)
 		req.Spec.Task.Command, req.Spec.Task.Container = nil, &shoalv1.Container{Image: "web:1", RegistryAuth: auth}
@@ -137,3 +77,8 @@ func TestImagePermits(t *testing.T) {
 		}
 	}
 }
+
+const (
+	digestA = "sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
+	digestB = "sha256:bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
+)

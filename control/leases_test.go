@@ -66,7 +66,8 @@ func TestLeaseOverChangeOfLeader(t *testing.T) {
 
 	// A leader without its majority renews nothing, also before it has noticed.
 	without(without(nodes, old), now)[0].stop()
-	if granted, _, err := now.mgr.leases.Renew(worker.node.ID, []string{lease.Task}, nil); err == nil {
+	if granted, err := now.mgr.service.RenewLeases(t.Context(), connect.NewRequest(&shoalv1.RenewLeasesRequest{
+		Node: worker.node.ID, Running: []string{lease.Task}})); err == nil {
 		t.Errorf("a leader without a majority answers, and grants %v", granted)
 	}
 }

@@ -116,20 +116,6 @@ func (m *Manager) withCapacity(n spec.Node, nanoCPUs, memory int64, labels map[s
 	return n
 }
 
-// withPlugins is the same of the node's volume plugins.
-func (m *Manager) withPlugins(n spec.Node, names []string) spec.Node {
-	n.VolumePlugins = nil
-	if m.host.Level() < spec.LevelContainers {
-		return n
-	}
-	for _, name := range names[:min(len(names), spec.MaxVolumePlugins)] {
-		if name != "" && spec.ValidateVolumeDriver(name) == nil {
-			n.VolumePlugins = append(n.VolumePlugins, name)
-		}
-	}
-	return n
-}
-
 // Bounds of what a node says of its build.
 const (
 	maxLevel = 1 << 20

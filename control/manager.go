@@ -24,14 +24,7 @@ import (
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/backends"
-	backendsleader "github.com/shoalnet/shoal/internal/feature/backends/onleader"
-	canaryleader "github.com/shoalnet/shoal/internal/feature/canary/onleader"
-	encryptionleader "github.com/shoalnet/shoal/internal/feature/encryption/onleader"
-	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
-	"github.com/shoalnet/shoal/internal/feature/routes/onleader/routecerts"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
-	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
-	"github.com/shoalnet/shoal/internal/feature/volumes/onleader/leases"
+	usersleader "github.com/shoalnet/shoal/internal/feature/users/onleader"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/internal/leader/once"
 	"github.com/shoalnet/shoal/peer"
@@ -122,19 +115,14 @@ type Manager struct {
 	store *store
 	host  *leader.Host
 
-	canaryCounts canaryleader.Tally
-	refusals     leader.Budgets // by account of the audit log
-
 	removal sync.RWMutex // keeps removeNode and refreshNode apart
 
 	trans *transport
 
-	certificates *routecerts.Keeper
-	leases       *leases.Keeper
-	reach        *reach.Keeper
-	ways         meshleader.Board
-	conversions  *encryptionleader.Steps
-	outside      *backendsleader.Keeper
+	parts   leader.Parts
+	service *service
+
+	reach *reach.Keeper
 
 	watching atomic.Int64 // streams of Watch
 
@@ -149,10 +137,7 @@ type Manager struct {
 	levels     map[string]int                            // by node: feature level of its build
 	adding     string                                    // node that is in raft's configuration, or about to be, before that is committed
 	findings   map[string]map[string]*shoalv1.Finding    // by node and task
-	images     map[string]heldImages                     // by node; nil: this manager does not lead
 	attaching  attaching                                 // has its own lock
-	moving     moveProgress                              // has its own lock
-	holdings   holdings                                  // has its own lock
 	halting    map[string]bool                           // by node: its machine goes down
 	wakeNodes  chan struct{}                             // size 1
 	wakeVoters chan struct{}                             // size 1
@@ -179,16 +164,9 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m := &Manager{cfg: cfg, log: cfg.Log, fsm: newFSM(cfg.Log), lastSeen: map[string]time.Time{}, wakeNodes: make(chan struct{}, 1), wakeVoters: make(chan struct{}, 1)}
 	m.host = &leader.Host{Store: replica{m}, Reports: leader.NewReports(m.fsm.read, cfg.Liveness, cfg.Tuning.FirstReports),
 		Created: m.fsm.created, Log: cfg.Log}
-	m.certificates = routecerts.New(routecerts.Config{
-		Read: m.fsm.read, Next: m.fsm.next, Propose: m.Propose, DefaultIssuer: cfg.DefaultIssuer, Log: cfg.Log,
-		DNSCommand: cfg.DNSCommand,
-	})
-	m.leases = leases.New(leases.Config{Read: m.fsm.read, Propose: m.Propose, Confirm: m.confirm, Log: cfg.Log})
-	m.conversions = encryptionleader.New(encryptionleader.Config{Read: m.fsm.read, Propose: m.Propose, Log: cfg.Log})
 	m.reach = reach.New(reach.Config{Read: m.fsm.read, Propose: m.Propose, Alive: m.alive, Log: cfg.Log,
 		Warm: func(nodes int) time.Duration { return (ReportPace(nodes) + 4) * cfg.Tuning.Alive }})
-	m.outside = backendsleader.New(backendsleader.Config{Network: cfg.Outside, Read: m.fsm.read, Changed: m.fsm.next, Propose: m.Propose,
-		Behind: m.host.Reports.Behind, Log: cfg.Log})
+	m.buildParts()
 	var err error
 	if m.store, err = openStore(cfg); err != nil {
 		return nil, err
@@ -407,6 +385,7 @@ func (m *Manager) lead(ctx context.Context) {
 		return
 	}
 	m.reach.Begin()
+	m.parts.Begin(term)
 	m.host.Reports.Begin()
 	defer m.host.Reports.End()
 	herald := &herald{fsm: m.fsm, peer: m.cfg.Peer, addr: string(m.address()), largeAbove: m.cfg.Tuning.LargeAbove,
@@ -417,15 +396,13 @@ func (m *Manager) lead(ctx context.Context) {
 	m.leadership, m.verified = ctx, now
 	m.lastSeen, m.faults, m.ready, m.shows = map[string]time.Time{}, map[string][]*shoalv1.ReportRequest_Fault{}, map[string]bool{}, map[string]string{}
 	m.gossipSeen, m.levels = map[string]gossipSeen{}, map[string]int{}
-	m.images = map[string]heldImages{}
 	m.halting = nil
 	m.findings = map[string]map[string]*shoalv1.Finding{}
 	m.mu.Unlock()
-	m.holdings.forget()
 	m.log.Info("became leader")
 	defer func() {
 		m.mu.Lock()
-		m.leadership, m.images = nil, nil
+		m.leadership = nil
 		m.mu.Unlock()
 		m.log.Info("lost leadership")
 	}()
@@ -434,16 +411,11 @@ func (m *Manager) lead(ctx context.Context) {
 	wg.Go(func() { herald.run(ctx) })
 	wg.Go(func() { m.monitor(ctx, now) })
 	wg.Go(func() { m.reach.Lead(ctx) })
-	wg.Go(func() { m.outside.Lead(ctx) })
-	wg.Go(func() { m.leases.Lead(ctx, term) })
 	wg.Go(func() { once.Forget(ctx, m.fsm.read, m.Propose) })
-	wg.Go(func() { m.judgeCanaries(ctx) })
 	wg.Go(func() { m.keepVoters(ctx) })
 	wg.Go(func() { m.keepGossipKeys(ctx) })
-	wg.Go(func() { m.keepEncryption(ctx) })
-	wg.Go(func() { m.conversions.Lead(ctx) })
 	wg.Go(func() { m.keepRoots(ctx) })
-	wg.Go(func() { m.certificates.Run(ctx) })
+	wg.Go(func() { m.parts.Lead(ctx) })
 	wg.Wait()
 }
 
@@ -526,7 +498,7 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	if err != nil {
 		return state.Result{}, err
 	}
-	b, err := state.Encode(audited(ctx, c, level).Stamped(level))
+	b, err := state.Encode(usersleader.Audited(ctx, c, level).Stamped(level))
 	if err != nil {
 		return state.Result{}, leader.Error(err)
 	}
@@ -596,8 +568,7 @@ func (m *Manager) confirm(term uint64) bool {
 // Handler serves the Control service. On a manager that does not lead every call
 // fails with CodeUnavailable.
 func (m *Manager) Handler() http.Handler {
-	s := &service{m, m.host}
-	_, h := shoalv1connect.NewControlHandler(s, peer.CompressLarge(), connect.WithReadMaxBytes(state.MaxCommand),
-		connect.WithInterceptors(access.Interceptor{Concerns: needsCheck, Check: checker{s, &rights.Turns{}}.run}, peer.Owner{}, known{m}))
+	_, h := shoalv1connect.NewControlHandler(m.service, peer.CompressLarge(), connect.WithReadMaxBytes(state.MaxCommand),
+		connect.WithInterceptors(m.service.Interceptor(), peer.Owner{}, known{m}))
 	return h
 }

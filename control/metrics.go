@@ -7,13 +7,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/feature/routes/onleader/routecerts"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // MaxServiceSeries is how many services have series of their own in a metric; what
 // is beyond is summed up under [OtherServices].
-const MaxServiceSeries = 1000
+const MaxServiceSeries = leader.MaxServiceSeries
 
 // OtherServices is no name that a service can have.
 const OtherServices = "(others)"
@@ -23,9 +23,6 @@ const OtherServices = "(others)"
 var (
 	raftDesc = func(name, help string) *prometheus.Desc {
 		return prometheus.NewDesc("shoal_raft_"+name, help, nil, nil)
-	}
-	clusterDesc = func(name, help string, labels ...string) *prometheus.Desc {
-		return prometheus.NewDesc("shoal_cluster_"+name, help+" Only the leader exports this metric.", labels, nil)
 	}
 	descLeader      = raftDesc("leader", "1: this manager leads the cluster.")
 	descLeaderKnown = raftDesc("leader_known", "1: this manager knows a leader.")
@@ -37,22 +34,21 @@ var (
 	descVoters      = raftDesc("voters", "Managers that vote, as this one has it.")
 	descStuck       = raftDesc("stuck", "1: this manager met an entry that it can't read, and applies nothing more.")
 
-	descNodes    = clusterDesc("nodes", "Nodes, by status, role and availability.", "status", "role", "availability")
-	descNetworks = clusterDesc("networks", "Networks.")
-	descServices = clusterDesc("services", "Services.")
-	descTasks    = clusterDesc("tasks", "Tasks that are kept, by state.", "state")
-	descDesired  = clusterDesc("service_replicas_desired", "Replicas that a service shall have.", "service")
-	descRunning  = clusterDesc("service_replicas_running", "Replicas of a service that run.", "service")
+	descNodes    = leader.Desc("nodes", "Nodes, by status, role and availability.", "status", "role", "availability")
+	descNetworks = leader.Desc("networks", "Networks.")
+	descServices = leader.Desc("services", "Services.")
+	descTasks    = leader.Desc("tasks", "Tasks that are kept, by state.", "state")
+	descDesired  = leader.Desc("service_replicas_desired", "Replicas that a service shall have.", "service")
+	descRunning  = leader.Desc("service_replicas_running", "Replicas of a service that run.", "service")
 )
 
 // Describe implements prometheus.Collector.
 func (m *Manager) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descLeader, descLeaderKnown, descTerm, descCommitted, descApplied, descLast, descContact, descVoters, descStuck,
-		descNodes, descNetworks, descServices, descTasks, descDesired, descRunning,
-		descCanaryPercent, descCanaryReplicas, descCanaryAttempts, descCanaryErrors} {
+		descNodes, descNetworks, descServices, descTasks, descDesired, descRunning} {
 		ch <- d
 	}
-	routecerts.DescribeMetrics(ch)
+	m.parts.Describe(ch)
 }
 
 // Collect implements prometheus.Collector.
@@ -90,7 +86,7 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 	if !leads {
 		return
 	}
-	m.certificates.Collect(ch)
+	m.parts.Collect(ch)
 	type nodeKind struct{ status, role, availability string }
 	nodes, tasks := map[nodeKind]int{}, map[string]int{}
 	desired, running := map[string]int{}, map[string]int{}
@@ -98,9 +94,7 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 	for _, s := range spec.TaskStates() {
 		tasks[s] = 0
 	}
-	var canaries []prometheus.Metric
 	m.fsm.read(func(st *state.State) {
-		canaries = canaryMetrics(st)
 		for _, n := range st.Nodes() {
 			nodes[nodeKind{n.Status, n.Role, n.Availability}]++
 		}
@@ -118,9 +112,6 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 			running[name] += st.Running(v.ID)
 		}
 	})
-	for _, metric := range canaries {
-		ch <- metric
-	}
 	for k, n := range nodes {
 		gauge(descNodes, float64(n), k.status, k.role, k.availability)
 	}

@@ -29,7 +29,7 @@ func (s *service) specIn(st *state.State, in *shoalv1.ServiceSpec) (spec.Service
 		err = sp.Task.TakeAPILabel(sp.Labels)
 	}
 	if err == nil {
-		err = s.prepareRoutes(st, &sp)
+		err = s.Routes.Prepare(st, &sp)
 	}
 	if err != nil {
 		return sp, leader.Invalid(err)

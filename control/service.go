@@ -15,16 +15,12 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	backendsleader "github.com/shoalnet/shoal/internal/feature/backends/onleader"
+	lanleader "github.com/shoalnet/shoal/internal/feature/lan/onleader"
 	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
-
-// service is the Control service on the leader.
-type service struct {
-	m *Manager
-	h *leader.Host
-}
 
 // newNetwork returns the network that a request asks for.
 func newNetwork(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, error) {
@@ -56,7 +52,7 @@ func newNetwork(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, error
 		return n, leader.Invalid(err)
 	}
 	if r.GetConfigOnly() {
-		if n, err = configOnly(n); err != nil {
+		if n, err = lanleader.ConfigOnly(n); err != nil {
 			return n, leader.Invalid(err)
 		}
 	}
@@ -87,7 +83,7 @@ func (s *service) ListNetworks(_ context.Context, req *connect.Request[shoalv1.L
 		ns, err := leader.Pick(req.Msg.Refs, st.Networks, st.Network)
 		for _, n := range ns {
 			out := api.Network(n)
-			out.EncryptingWaits = s.m.conversions.Network(st, n)
+			out.EncryptingWaits = s.Steps.Network(st, n)
 			resp.Networks = append(resp.Networks, out)
 		}
 		return err
@@ -247,7 +243,7 @@ func (s *service) serviceInfo(st *state.State, v spec.Service, faults map[string
 	if v.Spec.Attaches() {
 		countBackends(st, w)
 	} else if v.Spec.HasBackends() {
-		countOutside(v, w)
+		backendsleader.Count(v, w)
 	}
 	return w
 }
@@ -391,7 +387,7 @@ func (s *service) nodeList(st *state.State, req *shoalv1.ListNodesRequest) (*sho
 	for _, n := range ns {
 		info := s.nodeInfo(n)
 		info.Findings = s.m.nodeFindings(st, n)
-		info.Unreached, info.Ways = dark[n.ID], s.m.ways.Of(n)
+		info.Unreached, info.Ways = dark[n.ID], s.Board.Of(n)
 		if text := pathText(st, n, info.Unreached, port); text != "" {
 			info.Message = strings.TrimPrefix(info.Message+"; "+text, "; ")
 		}
@@ -590,14 +586,10 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	}
 	s.m.seen(r.Node)
 	s.m.halts(r.Node, r.Halting)
-	s.m.hearAddresses(known, r.GetAddresses()) // first, or Watch would show its old report as up to date
+	s.m.parts.Hear(known, r) // first, or Watch would show its old report as up to date
 	s.h.Reports.Follows(r.Node, r.Applied)
-	s.m.conversions.Hear(r.Node, r.Applied, r.GetEncryptingWaits())
 	s.m.failing(r.Node, bounded(r.Faults))
 	s.m.finds(r.Node, r.Findings)
-	s.m.ways.Hear(r)
-	s.m.outside.Hear(r.Node, r.GetReachedBackends())
-	s.m.countsCanaries(r.Node, r.CanaryCounts)
 	s.m.managing(r.Node, r.ManagerReady)
 	s.m.showing(r.Node, r.CertificateRoot)
 	s.m.runs(r.Node, int(r.Level))
@@ -607,11 +599,10 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 		now.Platform, now.Containers, now.ContainersWhy = r.Platform, r.Containers, r.ContainersWhy
 		now = s.m.withLevel(now, r.Level, r.Build)
 		now = s.m.withCapacity(now, r.NanoCpus, r.Memory, r.EngineLabels)
-		now = s.m.withEncryption(now, r)
-		now = s.m.withPlugins(now, r.GetVolumePlugins())
+		now = s.m.parts.Amend(now, r)
 	}
 	// First, so that a node which becomes ready has its devices.
-	if err := (lanReports{s.m}).hear(ctx, r.Node, r.GetLan()); err != nil {
+	if err := s.LANs.Store(ctx, r.Node, r.GetLan()); err != nil {
 		return nil, err
 	}
 	if known.Status != spec.NodeReady && !r.Wiring && !r.Halting || !now.SameOfItself(known) {
@@ -653,7 +644,7 @@ func (s *service) Report(ctx context.Context, req *connect.Request[shoalv1.Repor
 	if r.TasksKnown {
 		s.h.Reports.Tells(r.Node)
 	}
-	return connect.NewResponse(&shoalv1.ReportResponse{WantImages: s.m.holds(r), VolumesIndex: volumes}), nil
+	return connect.NewResponse(&shoalv1.ReportResponse{WantImages: s.Holds(r), VolumesIndex: volumes}), nil
 }
 
 // CheckEndpoints tells a node what the managers did not give of what others say they

@@ -400,7 +400,7 @@ func TestProposeWhenFreeIsBounded(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	start := time.Now()
-	_, err := (&service{n.mgr, n.mgr.host}).CreateService(ctx, connect.NewRequest(svc("web", 1)))
+	_, err := n.mgr.service.CreateService(ctx, connect.NewRequest(svc("web", 1)))
 	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), "web is being removed") {
 		t.Errorf("got %v", err)
 	}

@@ -29,7 +29,7 @@ func (s *service) ShowCluster(
 		key, _ := st.UnlockKey()
 		resp.Cluster, resp.Autolock = clusterInfo(c), new(key != "")
 		if step := st.Encryption().All; step != spec.EncryptDone {
-			resp.Encrypting, resp.EncryptingWaits = step, s.m.conversions.Cluster(st)
+			resp.Encrypting, resp.EncryptingWaits = step, s.Steps.Cluster(st)
 		}
 		resp.Settings = &shoalv1.ClusterSettings{
 			TaskHistory: new(set.History()), SnapshotEntries: set.SnapshotEntries, TrailingEntries: set.TrailingEntries,

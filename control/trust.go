@@ -96,9 +96,6 @@ func role(t *state.Trust, secret string) (string, error) {
 	return "", errors.New("the join token is wrong: 'shoal token show worker' (or manager) on a manager prints the current one")
 }
 
-// dialBackTimeout bounds the look at whether a joining node can be reached.
-const dialBackTimeout = 3 * time.Second
-
 // JoinNode takes a node in, and certifies it with the role of its token. Of a
 // manager raft learns only once it says that it is ready.
 func (s *service) JoinNode(ctx context.Context, req *connect.Request[shoalv1.JoinNodeRequest]) (*connect.Response[shoalv1.JoinNodeResponse], error) {
@@ -133,7 +130,7 @@ func (s *service) JoinNode(ctx context.Context, req *connect.Request[shoalv1.Joi
 	if n.PublicKey, err = peer.MarshalPublic(pub); err != nil {
 		return nil, leader.Invalid(err)
 	}
-	if err := placeJoiner(ctx, &n, cluster, s.m.cfg.Node.Addr); err != nil {
+	if err := meshleader.PlaceJoiner(ctx, &n, cluster, s.m.cfg.Node.Addr); err != nil {
 		return nil, err
 	}
 	n.Created = time.Now().UnixMilli()

@@ -128,8 +128,8 @@ func (s *service) watched(st *state.State, req *shoalv1.WatchRequest) (*shoalv1.
 		}
 	}
 	return out, cmp.Or(
-		watchList(st, req.Volumes, s.volumeList, &out.Volumes),
-		watchList(st, req.Addresses, s.addressList, &out.Addresses),
+		watchList(st, req.Volumes, s.Volumes.List, &out.Volumes),
+		watchList(st, req.Addresses, s.Addresses.List, &out.Addresses),
 		watchList(st, req.Nodes, s.nodeList, &out.Nodes))
 }
 

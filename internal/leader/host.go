@@ -17,6 +17,8 @@ type Store interface {
 	Changed() <-chan struct{}
 	// Propose puts a command through Raft, and returns what the state made of it.
 	Propose(context.Context, state.Command) (state.Result, error)
+	// Leads reports whether this manager takes itself for the leader.
+	Leads() bool
 	// Verify fails unless this manager still leads.
 	Verify() error
 	// Term is Verify for a stream. It returns a context that ends with the leadership.

@@ -13,9 +13,11 @@ import (
 	"sync"
 	"time"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/backends"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -49,11 +51,17 @@ type Keeper struct {
 	reached map[string][]netip.AddrPort // by node, as it last reported
 }
 
+var _ interface {
+	leader.Hearer
+	leader.Runner
+} = (*Keeper)(nil)
+
 // New returns a Keeper.
 func New(cfg Config) *Keeper { return &Keeper{cfg: cfg, reached: map[string][]netip.AddrPort{}} }
 
 // Hear takes the servers that a node reaches.
-func (k *Keeper) Hear(node string, reported []string) {
+func (k *Keeper) Hear(n spec.Node, r *shoalv1.ReportRequest) {
+	node, reported := n.ID, r.GetReachedBackends()
 	var reached []netip.AddrPort
 	for _, text := range reported[:min(len(reported), maxReached)] {
 		if at, err := netip.ParseAddrPort(text); err == nil {

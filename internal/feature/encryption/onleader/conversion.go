@@ -1,4 +1,5 @@
-// Package onleader takes the steps in which networks and clusters turn encryption on.
+// Package onleader rotates the keys of encrypted networks, and takes the steps in which networks and clusters turn
+// encryption on.
 //
 // The steps are in Raft, so a new leader goes on where the last one was. A step is due when every node has reported that
 // it has completed the one before. That includes nodes that are down: their kernels may still send.
@@ -7,15 +8,20 @@ package onleader
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync"
 	"time"
 
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -27,16 +33,9 @@ const (
 	maxWait  = 1024
 )
 
-// Config is what Steps needs of its manager.
-type Config struct {
-	Read    func(func(*state.State))
-	Propose func(context.Context, state.Command) (state.Result, error)
-	Log     *slog.Logger
-}
-
 // Steps knows how far the nodes are.
 type Steps struct {
-	cfg Config
+	h *leader.Host
 
 	mu    sync.Mutex
 	nodes map[string]progress // by ID
@@ -49,13 +48,18 @@ type progress struct {
 	rest    string            // for all others, if there were too many
 }
 
-// New returns Steps that know of no node.
-func New(cfg Config) *Steps { return &Steps{cfg: cfg, nodes: map[string]progress{}} }
+var _ interface {
+	leader.Hearer
+	leader.Runner
+} = (*Steps)(nil)
+
+// NewSteps returns Steps that know of no node.
+func NewSteps(h *leader.Host) *Steps { return &Steps{h: h, nodes: map[string]progress{}} }
 
 // Hear takes from a node's report the index of the assignment that it has applied, and the steps that are incomplete.
-func (s *Steps) Hear(node string, applied uint64, waits map[string]string) {
-	p := progress{applied: applied}
-	for id, why := range waits {
+func (s *Steps) Hear(n spec.Node, r *shoalv1.ReportRequest) {
+	p := progress{applied: r.GetApplied()}
+	for id, why := range r.GetEncryptingWaits() {
 		if why = strings.ToValidUTF8(why[:min(len(why), maxWait)], ""); len(p.waits) == maxWaits || len(id) > spec.IDLen {
 			p.rest = why
 			continue
@@ -67,7 +71,7 @@ func (s *Steps) Hear(node string, applied uint64, waits map[string]string) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.nodes[node] = p
+	s.nodes[n.ID] = p
 }
 
 // Network returns what the next step of a network waits for; nothing if it has none, or if that is due.
@@ -153,11 +157,38 @@ func (s *Steps) Lead(ctx context.Context) {
 	}()
 	for sleep.For(ctx, interval) {
 		var due []*state.Convert
-		s.cfg.Read(func(st *state.State) { due = s.due(st) })
+		s.h.Read(func(st *state.State) { due = s.due(st) })
 		for _, c := range due {
-			if _, err := s.cfg.Propose(ctx, state.Command{Convert: c}); err != nil && ctx.Err() == nil {
-				s.cfg.Log.Warn("can't take the next step that turns encryption on; retrying", "network", c.Network, "error", err)
+			if _, err := s.h.Propose(ctx, state.Command{Convert: c}); err != nil && ctx.Err() == nil {
+				s.h.Log.Warn("can't take the next step that turns encryption on; retrying", "network", c.Network, "error", err)
 			}
 		}
 	}
+}
+
+// EncryptNetwork begins or cancels the steps that turn a network's encryption on.
+func (s *Steps) EncryptNetwork(
+	ctx context.Context, req *connect.Request[shoalv1.EncryptNetworkRequest],
+) (*connect.Response[shoalv1.EncryptNetworkResponse], error) {
+	if req.Msg.GetRef() == "" {
+		return nil, leader.Invalid(errors.New("the network is missing: give its name or ID"))
+	}
+	cmd := &state.Convert{Network: req.Msg.GetRef(), Cancel: req.Msg.GetCancel(), Now: time.Now().UnixMilli()}
+	res, err := s.h.Propose(ctx, state.Command{Convert: cmd})
+	if err != nil {
+		return nil, err
+	}
+	out := &shoalv1.EncryptNetworkResponse{}
+	if res.Network != nil { // the result of a repeated call has none
+		out.Network = api.Network(*res.Network)
+	}
+	return connect.NewResponse(out), nil
+}
+
+// EncryptCluster is EncryptNetwork for all overlay networks, also those created later.
+func (s *Steps) EncryptCluster(
+	ctx context.Context, req *connect.Request[shoalv1.EncryptClusterRequest],
+) (*connect.Response[shoalv1.EncryptClusterResponse], error) {
+	_, err := s.h.Propose(ctx, state.Command{Convert: &state.Convert{Cancel: req.Msg.GetCancel(), Now: time.Now().UnixMilli()}})
+	return connect.NewResponse(&shoalv1.EncryptClusterResponse{}), err
 }

@@ -1,5 +1,5 @@
-// Package onleader keeps what the nodes of the mesh report of their ways. They repeat it in each report, so the leader has it
-// only in memory.
+// Package onleader turns the mesh on, lets nodes join it, and keeps what they report of their ways. They repeat that in
+// each report, so the leader has it only in memory.
 package onleader
 
 import (
@@ -11,6 +11,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -23,12 +24,19 @@ const (
 	maxEntrances = 16
 )
 
-// Board has the last report of each node. Its zero value is empty.
+// Board has the last report of each node.
 type Board struct {
+	h *leader.Host
+
 	mu      sync.Mutex
 	reports map[string]report // by node ID
 	swept   time.Time
 }
+
+var _ leader.Hearer = (*Board)(nil)
+
+// New returns an empty Board.
+func New(h *leader.Host) *Board { return &Board{h: h} }
 
 type report struct {
 	ways  []*shoalv1.Way
@@ -37,7 +45,7 @@ type report struct {
 }
 
 // Hear takes a node's report.
-func (b *Board) Hear(r *shoalv1.ReportRequest) {
+func (b *Board) Hear(_ spec.Node, r *shoalv1.ReportRequest) {
 	if r.GetMesh() == nil && r.GetMeshWaits() == "" {
 		return
 	}

@@ -1,4 +1,5 @@
-package control
+// Package onleader answers the calls about floating addresses, and knows which nodes hold them.
+package onleader
 
 import (
 	"cmp"
@@ -13,15 +14,34 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/eventlog"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
+// Addresses answers the calls about floating addresses.
+type Addresses struct {
+	h        *leader.Host
+	events   *eventlog.Log
+	holdings holdings
+}
+
+var _ interface {
+	leader.Beginner
+	leader.Hearer
+} = (*Addresses)(nil)
+
+// New returns Addresses that add each change of a holder to events.
+func New(h *leader.Host, events *eventlog.Log) *Addresses { return &Addresses{h: h, events: events} }
+
+// Begin forgets the holders.
+func (s *Addresses) Begin(uint64) { s.holdings.forget() }
+
 // releaseTimeout bounds the wait for the holders of a removed address.
 const releaseTimeout = 20 * time.Second
 
-func (s *service) changeAddress(ctx context.Context, c state.ChangeAddress) (*shoalv1.Address, error) {
+func (s *Addresses) changeAddress(ctx context.Context, c state.ChangeAddress) (*shoalv1.Address, error) {
 	res, err := s.h.Propose(ctx, state.Command{ChangeAddress: &c})
 	if err != nil {
 		return nil, err
@@ -30,7 +50,7 @@ func (s *service) changeAddress(ctx context.Context, c state.ChangeAddress) (*sh
 }
 
 // CreateAddress creates a floating address.
-func (s *service) CreateAddress(
+func (s *Addresses) CreateAddress(
 	ctx context.Context, req *connect.Request[shoalv1.CreateAddressRequest],
 ) (*connect.Response[shoalv1.CreateAddressResponse], error) {
 	a, err := api.ToAddress(req.Msg.GetAddress())
@@ -50,7 +70,7 @@ func (s *service) CreateAddress(
 }
 
 // UpdateAddress replaces the settings of a floating address.
-func (s *service) UpdateAddress(
+func (s *Addresses) UpdateAddress(
 	ctx context.Context, req *connect.Request[shoalv1.UpdateAddressRequest],
 ) (*connect.Response[shoalv1.UpdateAddressResponse], error) {
 	if req.Msg.GetAddress() == nil {
@@ -65,7 +85,7 @@ func (s *service) UpdateAddress(
 }
 
 // MoveAddress asks a node to take a floating address over.
-func (s *service) MoveAddress(
+func (s *Addresses) MoveAddress(
 	ctx context.Context, req *connect.Request[shoalv1.MoveAddressRequest],
 ) (*connect.Response[shoalv1.MoveAddressResponse], error) {
 	now, err := s.changeAddress(ctx, state.ChangeAddress{Ref: req.Msg.GetRef(), MoveTo: req.Msg.GetNode()})
@@ -73,7 +93,7 @@ func (s *service) MoveAddress(
 }
 
 // RemoveAddress removes a floating address, and waits until its holders have released it.
-func (s *service) RemoveAddress(
+func (s *Addresses) RemoveAddress(
 	ctx context.Context, req *connect.Request[shoalv1.RemoveAddressRequest],
 ) (*connect.Response[shoalv1.RemoveAddressResponse], error) {
 	a, err := s.changeAddress(ctx, state.ChangeAddress{Ref: req.Msg.GetRef(), Remove: true})
@@ -82,7 +102,7 @@ func (s *service) RemoveAddress(
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	for node := s.stillHolds(a.GetId()); node != "" && s.m.IsLeader(); node = s.stillHolds(a.GetId()) {
+	for node := s.stillHolds(a.GetId()); node != "" && s.h.Leads(); node = s.stillHolds(a.GetId()) {
 		if !sleep.For(ctx, 20*time.Millisecond) {
 			return nil, connect.NewError(connect.CodeDeadlineExceeded, fmt.Errorf(
 				"address %s was removed, but node %s still has it: run 'shoal doctor' there", a.GetName(), node))
@@ -92,8 +112,8 @@ func (s *service) RemoveAddress(
 }
 
 // stillHolds returns the name of a ready node that last reported holding an address, or "".
-func (s *service) stillHolds(address string) (name string) {
-	reports := s.m.holdings.of(address)
+func (s *Addresses) stillHolds(address string) (name string) {
+	reports := s.holdings.of(address)
 	s.h.Read(func(st *state.State) {
 		for id, r := range reports {
 			if n, ok := st.NodeByID(id); ok && r.GetHeld() && n.Status == spec.NodeReady {
@@ -105,16 +125,17 @@ func (s *service) stillHolds(address string) (name string) {
 }
 
 // ListAddresses returns floating addresses with what the nodes have reported of them.
-func (s *service) ListAddresses(
+func (s *Addresses) ListAddresses(
 	ctx context.Context, req *connect.Request[shoalv1.ListAddressesRequest],
 ) (*connect.Response[shoalv1.ListAddressesResponse], error) {
 	if err := s.h.Reports.Await(ctx, leader.Subjects{}); err != nil {
 		return nil, err
 	}
-	return leader.ReadList(s.h, req.Msg, s.addressList)
+	return leader.ReadList(s.h, req.Msg, s.List)
 }
 
-func (s *service) addressList(st *state.State, req *shoalv1.ListAddressesRequest) (*shoalv1.ListAddressesResponse, error) {
+// List is ListAddresses for a state.
+func (s *Addresses) List(st *state.State, req *shoalv1.ListAddressesRequest) (*shoalv1.ListAddressesResponse, error) {
 	resp := &shoalv1.ListAddressesResponse{}
 	list, err := leader.Pick(req.GetRefs(), func() []spec.Address {
 		return slices.SortedFunc(slices.Values(st.Addresses()), func(a, b spec.Address) int {
@@ -127,7 +148,7 @@ func (s *service) addressList(st *state.State, req *shoalv1.ListAddressesRequest
 	nodes, users := st.Nodes(), st.AddressUsers()
 	for _, a := range list {
 		w := api.Address(a)
-		w.Status = addressStatus(a, nodes, s.m.holdings.of(a.ID), func(node string) bool {
+		w.Status = addressStatus(a, nodes, s.holdings.of(a.ID), func(node string) bool {
 			return s.h.Reports.Applied(node) >= a.Version
 		})
 		w.Status.Services = users[a.Name]

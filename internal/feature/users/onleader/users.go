@@ -1,4 +1,5 @@
-package control
+// Package onleader checks each call of a user, records who changed what, and keeps the users with their keys.
+package onleader
 
 import (
 	"bytes"
@@ -27,6 +28,35 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
+// Users checks and records the calls of users, and answers those about them.
+type Users struct {
+	h        *leader.Host
+	lists    Lists
+	turns    rights.Turns
+	refusals leader.Budgets // by account of the audit log
+}
+
+// New returns Users.
+func New(h *leader.Host, lists Lists) *Users { return &Users{h: h, lists: lists} }
+
+// Whereabouts returns the managers' addresses and the digests of the cluster's roots.
+func Whereabouts(st *state.State) (managers, roots []string) {
+	managers = meshleader.Entrances(st.NodesWhere(func(n *spec.Node) bool {
+		return n.Role == spec.RoleManager || n.Mesh != nil && n.Mesh.Relay
+	}))
+	if t := st.Trust(); t != nil {
+		for _, r := range t.Roots {
+			roots = append(roots, r.Digest)
+		}
+	}
+	return managers, roots
+}
+
+func (s *Users) whereabouts() (managers, roots []string) {
+	s.h.Read(func(st *state.State) { managers, roots = Whereabouts(st) })
+	return managers, roots
+}
+
 const (
 	invitationLife    = 24 * time.Hour
 	maxInvitationLife = 90 * 24 * time.Hour
@@ -51,7 +81,7 @@ func rightsOf(in *shoalv1.User) (*spec.User, error) {
 }
 
 // invite gives a user a new invitation, and returns its text.
-func (s *service) invite(u *spec.User, expiresMs int64) (string, error) {
+func (s *Users) invite(u *spec.User, expiresMs int64) (string, error) {
 	if expiresMs < 0 || expiresMs > maxInvitationLife.Milliseconds() {
 		return "", leader.Invalid(errors.New("an invitation can last up to 90 days: use a time like 30m or 48h"))
 	}
@@ -60,35 +90,14 @@ func (s *service) invite(u *spec.User, expiresMs int64) (string, error) {
 		return "", err
 	}
 	i := peer.Invitation{Token: peer.Token{Digest: leader.Tokens(t, "").Digest, Secret: peer.NewSecret()}}
-	i.Managers, _ = s.m.Whereabouts()
+	i.Managers, _ = s.whereabouts()
 	u.Invitation = peer.HashSecret(i.Secret)
 	u.InvitationEnd = time.Now().UnixMilli() + cmp.Or(expiresMs, invitationLife.Milliseconds())
 	return i.String(), nil
 }
 
-// Whereabouts returns the managers' addresses and the digests of the cluster's roots, as this manager knows them.
-func (m *Manager) Whereabouts() (managers, roots []string) {
-	m.fsm.read(func(st *state.State) {
-		managers = meshleader.Entrances(st.NodesWhere(func(n *spec.Node) bool {
-			return n.Role == spec.RoleManager || n.Mesh != nil && n.Mesh.Relay
-		}))
-		if t := st.Trust(); t != nil {
-			for _, r := range t.Roots {
-				roots = append(roots, r.Digest)
-			}
-		}
-	})
-	return managers, roots
-}
-
-// Authority returns the root that signs, as this manager knows it.
-func (m *Manager) Authority() (root *peer.Root, err error) {
-	m.fsm.read(func(st *state.State) { root, err = leader.Signer(st.Trust()) })
-	return root, err
-}
-
 // CreateUser creates a user with an invitation.
-func (s *service) CreateUser(
+func (s *Users) CreateUser(
 	ctx context.Context, req *connect.Request[shoalv1.CreateUserRequest],
 ) (*connect.Response[shoalv1.CreateUserResponse], error) {
 	u, err := rightsOf(req.Msg.User)
@@ -110,7 +119,7 @@ func (s *service) CreateUser(
 }
 
 // UpdateUser changes the rights or the keys of a user.
-func (s *service) UpdateUser(
+func (s *Users) UpdateUser(
 	ctx context.Context, req *connect.Request[shoalv1.UpdateUserRequest],
 ) (_ *connect.Response[shoalv1.UpdateUserResponse], err error) {
 	r, resp := req.Msg, &shoalv1.UpdateUserResponse{}
@@ -145,7 +154,7 @@ func withUsage(st *state.State, u spec.User) *shoalv1.User {
 }
 
 // ListUsers returns users.
-func (s *service) ListUsers(
+func (s *Users) ListUsers(
 	_ context.Context, req *connect.Request[shoalv1.ListUsersRequest],
 ) (*connect.Response[shoalv1.ListUsersResponse], error) {
 	resp := &shoalv1.ListUsersResponse{}
@@ -160,7 +169,7 @@ func (s *service) ListUsers(
 }
 
 // RemoveUser removes a user.
-func (s *service) RemoveUser(
+func (s *Users) RemoveUser(
 	ctx context.Context, req *connect.Request[shoalv1.RemoveUserRequest],
 ) (*connect.Response[shoalv1.RemoveUserResponse], error) {
 	_, err := s.h.Propose(ctx, state.Command{ChangeUser: &state.ChangeUser{Ref: req.Msg.Ref, Remove: true}})
@@ -168,7 +177,7 @@ func (s *service) RemoveUser(
 }
 
 // AcceptInvitation adds a key to the user who was invited.
-func (s *service) AcceptInvitation(
+func (s *Users) AcceptInvitation(
 	ctx context.Context, req *connect.Request[shoalv1.AcceptInvitationRequest],
 ) (*connect.Response[shoalv1.Login], error) {
 	pub, err := peer.CheckRequest(req.Msg.Csr)
@@ -219,7 +228,7 @@ func invited(users []spec.User, key spec.UserKey) (_ spec.User, _ *state.ChangeU
 }
 
 // RenewLogin gives the calling user another certificate for the same key.
-func (s *service) RenewLogin(
+func (s *Users) RenewLogin(
 	ctx context.Context, req *connect.Request[shoalv1.RenewLoginRequest],
 ) (*connect.Response[shoalv1.Login], error) {
 	pub, err := peer.CheckRequest(req.Msg.Csr)
@@ -240,7 +249,7 @@ func (s *service) RenewLogin(
 }
 
 // ShowLogin returns the user who calls.
-func (s *service) ShowLogin(
+func (s *Users) ShowLogin(
 	ctx context.Context, _ *connect.Request[shoalv1.ShowLoginRequest],
 ) (*connect.Response[shoalv1.ShowLoginResponse], error) {
 	resp := &shoalv1.ShowLoginResponse{}
@@ -260,7 +269,7 @@ func pageToken(t *state.Trust, key string, end int64) string {
 }
 
 // ShowPageToken returns a token with which the calling user signs in to the page.
-func (s *service) ShowPageToken(
+func (s *Users) ShowPageToken(
 	ctx context.Context, _ *connect.Request[shoalv1.ShowPageTokenRequest],
 ) (*connect.Response[shoalv1.ShowPageTokenResponse], error) {
 	t, _, err := s.h.Trust()
@@ -277,7 +286,7 @@ func (s *service) ShowPageToken(
 }
 
 // CheckPageToken returns the user of a personal token.
-func (s *service) CheckPageToken(
+func (s *Users) CheckPageToken(
 	_ context.Context, req *connect.Request[shoalv1.CheckPageTokenRequest],
 ) (*connect.Response[shoalv1.CheckPageTokenResponse], error) {
 	t, _, err := s.h.Trust()
@@ -291,6 +300,6 @@ func (s *service) CheckPageToken(
 	if !hmac.Equal([]byte(token), []byte(pageToken(t, key, end))) || time.Now().UnixMilli() > end {
 		return nil, access.Refusal("this token is wrong or has expired: 'shoal token ui --personal' prints another")
 	}
-	u, err := s.m.Login(access.Actor{Key: key})
+	u, err := s.login(access.Actor{Key: key})
 	return connect.NewResponse(&shoalv1.CheckPageTokenResponse{User: api.User(u), Key: key, EndMs: end}), err
 }

@@ -1,4 +1,4 @@
-package control
+package onleader
 
 import (
 	"cmp"
@@ -105,7 +105,7 @@ func (all imageNeeds) locate(held map[string]heldImages, nodes []spec.Node) {
 }
 
 // CheckImages tells a node which of its images services can still need.
-func (s *service) CheckImages(
+func (s *Images) CheckImages(
 	_ context.Context, req *connect.Request[shoalv1.CheckImagesRequest],
 ) (*connect.Response[shoalv1.CheckImagesResponse], error) {
 	var all imageNeeds
@@ -115,31 +115,8 @@ func (s *service) CheckImages(
 	return connect.NewResponse(all.among(req.Msg.GetKeys())), nil
 }
 
-// CheckImagesAlone answers CheckImages without a leader. It returns nil unless this is the only manager and has applied
-// its whole log: then no service can exist that it doesn't know. Such a manager doesn't lead while its disk is full,
-// and removing images is how its disk gets room.
-func (m *Manager) CheckImagesAlone(req *shoalv1.CheckImagesRequest) *shoalv1.CheckImagesResponse {
-	if m.raft.AppliedIndex() < m.raft.LastIndex() {
-		return nil
-	}
-	var all imageNeeds
-	var alone bool
-	m.fsm.read(func(st *state.State) {
-		roles := st.Roles()
-		alone = roles[m.cfg.Node.ID] == spec.RoleManager
-		for id, role := range roles {
-			alone = alone && (role != spec.RoleManager || id == m.cfg.Node.ID)
-		}
-		all = imageNeedsOf(st, req.GetNode())
-	})
-	if !alone {
-		return nil
-	}
-	return all.among(req.GetKeys())
-}
-
 // ListImageNeeds lists the images that services can still need, and the nodes that have them.
-func (s *service) ListImageNeeds(
+func (s *Images) ListImageNeeds(
 	ctx context.Context, _ *connect.Request[shoalv1.ListImageNeedsRequest],
 ) (*connect.Response[shoalv1.ListImageNeedsResponse], error) {
 	var all imageNeeds
@@ -151,10 +128,29 @@ func (s *service) ListImageNeeds(
 	if len(all) > 0 && !sleep.For(ctx, time.Until(told)) { // the nodes tell a new leader of their images within a moment
 		return nil, ctx.Err()
 	}
-	s.m.mu.Lock()
-	held := maps.Clone(s.m.images) // a report replaces a node's lists, and never changes them
-	s.m.mu.Unlock()
+	s.mu.Lock()
+	held := maps.Clone(s.images) // a report replaces a node's lists, and never changes them
+	s.mu.Unlock()
 	all = all.keyed()
 	all.locate(held, nodes)
 	return connect.NewResponse(&shoalv1.ListImageNeedsResponse{Needs: all}), nil
+}
+
+// CheckAlone answers CheckImages from what a manager has, without a leader. It returns nil unless that one is the only
+// manager.
+func (s *Images) CheckAlone(self string, req *shoalv1.CheckImagesRequest) *shoalv1.CheckImagesResponse {
+	var all imageNeeds
+	var alone bool
+	s.h.Read(func(st *state.State) {
+		roles := st.Roles()
+		alone = roles[self] == spec.RoleManager
+		for id, role := range roles {
+			alone = alone && (role != spec.RoleManager || id == self)
+		}
+		all = imageNeedsOf(st, req.GetNode())
+	})
+	if !alone {
+		return nil
+	}
+	return all.among(req.GetKeys())
 }

@@ -1,4 +1,5 @@
-package control
+// Package onleader knows which nodes have which images, and which images the services can still need.
+package onleader
 
 import (
 	"cmp"
@@ -6,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -18,6 +20,38 @@ import (
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
+
+// Images answers the calls about images.
+type Images struct {
+	h     *leader.Host
+	creds *peer.Credentials
+
+	mu     sync.Mutex
+	images map[string]heldImages // by node; nil: this manager does not lead
+}
+
+var _ interface {
+	leader.Beginner
+	leader.Runner
+} = (*Images)(nil)
+
+// New returns Images that sign permits with creds.
+func New(h *leader.Host, creds *peer.Credentials) *Images { return &Images{h: h, creds: creds} }
+
+// Begin starts with no lists.
+func (s *Images) Begin(uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.images = map[string]heldImages{}
+}
+
+// Lead frees the lists when ctx ends.
+func (s *Images) Lead(ctx context.Context) {
+	<-ctx.Done()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.images = nil
+}
 
 // imagesTold is how long after its election a leader may not know of images.
 const imagesTold = 2 * time.Second
@@ -43,16 +77,16 @@ type heldName struct {
 	pulled bool
 }
 
-// holds notes which images a node reports, and tells whether the node has to send the
+// Holds notes which images a node reports, and tells whether the node has to send the
 // list.
-func (m *Manager) holds(r *shoalv1.ReportRequest) (want bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.images == nil || r.ImagesSum == 0 { // it does not lead; the node is older, or has none
-		delete(m.images, r.Node)
+func (s *Images) Holds(r *shoalv1.ReportRequest) (want bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.images == nil || r.ImagesSum == 0 { // it does not lead; the node is older, or has none
+		delete(s.images, r.Node)
 		return false
 	}
-	if m.images[r.Node].sum == r.ImagesSum {
+	if s.images[r.Node].sum == r.ImagesSum {
 		return false
 	}
 	if len(r.Images) == 0 {
@@ -65,7 +99,7 @@ func (m *Manager) holds(r *shoalv1.ReportRequest) (want bool) {
 			h.digests[i.Digest] = true
 		}
 	}
-	m.images[r.Node] = h
+	s.images[r.Node] = h
 	return false
 }
 
@@ -84,19 +118,19 @@ type found struct {
 // pull it. A worker is no authority on names: its disk is easier to take, and it could
 // have the whole cluster run an image of its choice. No node can lie about what a digest
 // means.
-func (m *Manager) findImage(image string, nodes []spec.Node) (f found, err error) {
+func (s *Images) findImage(image string, nodes []spec.Node) (f found, err error) {
 	ref, err := reference.ParseDockerRef(image)
 	if err != nil {
 		return f, fmt.Errorf("invalid image reference %q: %w", image, err)
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if d, ok := ref.(reference.Digested); ok {
 		f.digest = d.Digest().String()
 	} else {
 		var latest, workers int64
 		for _, n := range nodes {
-			h, ok := m.images[n.ID].names[ref.String()]
+			h, ok := s.images[n.ID].names[ref.String()]
 			switch {
 			case !ok:
 			case n.Role == spec.RoleManager && (f.digest == "" || h.since > latest):
@@ -109,14 +143,14 @@ func (m *Manager) findImage(image string, nodes []spec.Node) (f found, err error
 			f.worker, f.workerDigest = "", ""
 		}
 		if !slices.ContainsFunc(nodes, func(n spec.Node) bool {
-			h := m.images[n.ID].names[ref.String()]
+			h := s.images[n.ID].names[ref.String()]
 			return n.Role == spec.RoleManager && h.digest == f.digest && !h.pulled
 		}) {
 			f.pulled = latest
 		}
 	}
 	for _, n := range nodes {
-		if f.digest != "" && n.Status == spec.NodeReady && m.images[n.ID].digests[f.digest] {
+		if f.digest != "" && n.Status == spec.NodeReady && s.images[n.ID].digests[f.digest] {
 			f.nodes = append(f.nodes, n.ID)
 		}
 	}
@@ -124,7 +158,7 @@ func (m *Manager) findImage(image string, nodes []spec.Node) (f found, err error
 }
 
 // FindImage tells a node where to get an image that it is to run.
-func (s *service) FindImage(ctx context.Context, req *connect.Request[shoalv1.FindImageRequest]) (*connect.Response[shoalv1.FindImageResponse], error) {
+func (s *Images) FindImage(ctx context.Context, req *connect.Request[shoalv1.FindImageRequest]) (*connect.Response[shoalv1.FindImageResponse], error) {
 	r := req.Msg
 	reader := cmp.Or(r.Reader, r.Node)
 	user := peer.CallerFrom(ctx).Kind&peer.Users != 0
@@ -163,7 +197,7 @@ func (s *service) FindImage(ctx context.Context, req *connect.Request[shoalv1.Fi
 	}
 	var f found
 	for { // the nodes tell a new leader of their images within a moment
-		if f, err = s.m.findImage(r.Image, nodes); err != nil {
+		if f, err = s.findImage(r.Image, nodes); err != nil {
 			return nil, leader.Invalid(err)
 		}
 		known := time.Since(s.h.Reports.Began()) > imagesTold
@@ -178,40 +212,8 @@ func (s *service) FindImage(ctx context.Context, req *connect.Request[shoalv1.Fi
 	}
 	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 	resp.Nodes = ids[:min(len(ids), maxHolders)]
-	if resp.Permit, err = (ImagePermit{Reader: reader, Digest: f.digest, Login: login}).Sign(s.m.cfg.Peer.Credentials()); err != nil {
+	if resp.Permit, err = (ImagePermit{Reader: reader, Digest: f.digest, Login: login}).Sign(s.creds); err != nil {
 		return nil, connect.NewError(connect.CodeInternal, err)
 	}
 	return connect.NewResponse(resp), nil
-}
-
-// ImagePermit lets a node read an image from any other. It has no end: a node that may
-// read an image may keep it, too. One that is removed from the cluster has no use of it,
-// because nobody answers it.
-type ImagePermit struct {
-	Reader string // node ID
-	Digest string
-	// Login: the task that the image is for has a login for its registry, or a user asked
-	// for it. Only then may it be a copy that was pulled with a login.
-	Login bool
-}
-
-// permitPurpose is what a permit's signature is for.
-const permitPurpose = "read an image"
-
-func (p ImagePermit) text() []byte { return fmt.Appendf(nil, "%q %q %t", p.Reader, p.Digest, p.Login) }
-
-// Sign makes a manager's signature of the permit.
-func (p ImagePermit) Sign(creds *peer.Credentials) ([]byte, error) {
-	return peer.Sign(creds.Signer(), permitPurpose, p.text())
-}
-
-// SignedBy tells whether one of the managers among nodes made this signature.
-func (p ImagePermit) SignedBy(nodes []spec.Node, sig []byte) bool {
-	return slices.ContainsFunc(nodes, func(n spec.Node) bool {
-		if n.Role != spec.RoleManager {
-			return false
-		}
-		k, err := peer.ParsePublic(n.PublicKey)
-		return err == nil && k.Verify(permitPurpose, p.text(), sig)
-	})
 }

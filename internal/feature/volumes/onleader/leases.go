@@ -1,4 +1,4 @@
-package control
+package onleader
 
 import (
 	"context"
@@ -14,16 +14,22 @@ import (
 const maxLeases = 10_000
 
 // RenewLeases lets the single writers of a node start, or run on.
-func (s *service) RenewLeases(
+func (s *Volumes) RenewLeases(
 	_ context.Context, req *connect.Request[shoalv1.RenewLeasesRequest],
 ) (*connect.Response[shoalv1.RenewLeasesResponse], error) {
 	r := req.Msg
 	if len(r.GetRunning())+len(r.GetStarting()) > maxLeases {
 		return nil, leader.Invalid(fmt.Errorf("a node may ask for %d leases at once", maxLeases))
 	}
-	granted, over, err := s.m.leases.Renew(r.GetNode(), r.GetRunning(), r.GetStarting())
+	granted, over, err := s.leases.Renew(r.GetNode(), r.GetRunning(), r.GetStarting())
 	if err != nil {
 		return nil, leader.NotLeader()
 	}
 	return connect.NewResponse(&shoalv1.RenewLeasesResponse{Granted: granted, Over: over}), nil
 }
+
+// Begin notes the term in which leases are granted.
+func (s *Volumes) Begin(term uint64) { s.term = term }
+
+// Lead ends the leases that run out.
+func (s *Volumes) Lead(ctx context.Context) { s.leases.Lead(ctx, s.term) }

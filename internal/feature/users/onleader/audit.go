@@ -1,4 +1,4 @@
-package control
+package onleader
 
 import (
 	"cmp"
@@ -40,8 +40,8 @@ func accountOf(e spec.AuditEntry) string {
 	return who
 }
 
-// audited returns a command with the audit entry of the call that proposes it.
-func audited(ctx context.Context, c state.Command, level int) state.Command {
+// Audited returns a command with the audit entry of the call that proposes it.
+func Audited(ctx context.Context, c state.Command, level int) state.Command {
 	if a := leader.ActOf(ctx); a != nil && level >= spec.LevelUsers && c.RecordAudit == nil {
 		e := a.Entry.Clipped()
 		c.Audit, a.Proposed = &state.AuditRecord{Entry: e, Account: accountOf(e)}, true
@@ -50,10 +50,10 @@ func audited(ctx context.Context, c state.Command, level int) state.Command {
 }
 
 // record adds the entry of a request to the audit log, and returns when the managers have it.
-func (m *Manager) record(ctx context.Context, e spec.AuditEntry, request any) error {
+func (s *Users) record(ctx context.Context, e spec.AuditEntry, request any) error {
 	e = e.Clipped()
 	needed := true
-	m.fsm.read(func(st *state.State) {
+	s.h.Read(func(st *state.State) {
 		if needed = st.Level() >= spec.LevelUsers; needed && e.Result == spec.AuditOK && access.Repeats(&e, request) {
 			_, there := st.AuditEntry(e.ID)
 			needed = !there
@@ -63,16 +63,16 @@ func (m *Manager) record(ctx context.Context, e spec.AuditEntry, request any) er
 		return nil
 	}
 	ctx = context.WithoutCancel(ctx) // a caller who hangs up is recorded, too
-	if e.Result == spec.AuditRefused && !m.refusals.Take(ctx, accountOf(e), refusalRate, refusalBurst) {
+	if e.Result == spec.AuditRefused && !s.refusals.Take(ctx, accountOf(e), refusalRate, refusalBurst) {
 		return nil
 	}
 	records := []state.AuditRecord{{Entry: e, Account: accountOf(e)}}
-	_, err := m.Propose(ctx, state.Command{RecordAudit: &state.RecordAudit{Entries: records}})
+	_, err := s.h.Propose(ctx, state.Command{RecordAudit: &state.RecordAudit{Entries: records}})
 	return err
 }
 
 // RecordAudit takes the entries of what happened on a node, and the results of the calls that Authorize has recorded.
-func (s *service) RecordAudit(
+func (s *Users) RecordAudit(
 	ctx context.Context, req *connect.Request[shoalv1.RecordAuditRequest],
 ) (*connect.Response[shoalv1.RecordAuditResponse], error) {
 	if len(req.Msg.Entries) > maxRecorded {
@@ -112,7 +112,7 @@ func (s *service) RecordAudit(
 }
 
 // ListAudit returns the audit log. Users other than admins get their own entries, and those of their stacks.
-func (s *service) ListAudit(
+func (s *Users) ListAudit(
 	ctx context.Context, req *connect.Request[shoalv1.ListAuditRequest],
 ) (*connect.Response[shoalv1.ListAuditResponse], error) {
 	r, u, resp := req.Msg, leader.UserOf(ctx), &shoalv1.ListAuditResponse{}
@@ -252,29 +252,4 @@ func changedFields(old, next protoreflect.Message) (out []string) {
 		}
 	}
 	return out
-}
-
-// refusedChange returns the audit entry for a step of a deploy that a user may not make.
-func refusedChange(st *state.State, a *leader.Act, ch *shoalv1.Change, err error) spec.AuditEntry {
-	var request any
-	var call string
-	switch {
-	case ch.CreateNetwork != nil:
-		call, request = "CreateNetwork", ch.CreateNetwork
-	case ch.CreateBlob != nil:
-		call, request = "CreateBlob", &shoalv1.CreateBlobRequest{Blob: ch.CreateBlob}
-	case ch.ReplaceBlob != nil:
-		call, request = "ReplaceBlob", &shoalv1.ReplaceBlobRequest{Blob: ch.ReplaceBlob}
-	case ch.CreateService != nil:
-		call, request = "CreateService", &shoalv1.CreateServiceRequest{Spec: ch.CreateService}
-	case ch.UpdateService != nil:
-		call, request = "UpdateService", &shoalv1.UpdateServiceRequest{Ref: ch.UpdateService.Name, Spec: ch.UpdateService}
-	default:
-		call, request = "RemoveService", &shoalv1.RemoveServiceRequest{Ref: ch.RemoveService}
-	}
-	e, _ := access.Entry(a.Actor, "/shoal.v1.Control/"+call, request)
-	describe(st, &e, request)
-	e.User = a.User.Name
-	e.Result, e.Reason = access.Outcome(err)
-	return e
 }

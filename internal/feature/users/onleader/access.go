@@ -1,4 +1,4 @@
-package control
+package onleader
 
 import (
 	"cmp"
@@ -28,13 +28,13 @@ import (
 // This file is where the leader checks each call of a user, and records who changed what.
 
 // actorOf returns who makes a call. Only managers can speak for users.
-func (m *Manager) actorOf(ctx context.Context, h http.Header) (a access.Actor) {
+func (s *Users) actorOf(ctx context.Context, h http.Header) (a access.Actor) {
 	c := peer.CallerFrom(ctx)
 	if c.Kind == peer.Stranger {
 		return access.Actor{Name: "unknown", Source: c.Addr.String()}
 	}
 	a = access.Of(h)
-	m.fsm.read(func(st *state.State) {
+	s.h.Read(func(st *state.State) {
 		n, _ := st.NodeByID(c.ID)
 		if c.Kind == peer.Worker {
 			a = access.Actor{Name: localName(a.Name), Source: n.Name, Via: a.Via}
@@ -54,8 +54,8 @@ func localName(name string) string {
 	return name
 }
 
-// login returns the user whom an actor stands for.
-func login(st *state.State, a access.Actor) (spec.User, error) {
+// Login returns the user whom an actor stands for.
+func Login(st *state.State, a access.Actor) (spec.User, error) {
 	u, ok := st.UserOfKey(a.Key)
 	key, _ := u.Key(a.Key)
 	switch _, begun := st.Cluster(); {
@@ -75,16 +75,14 @@ func login(st *state.State, a access.Actor) (spec.User, error) {
 	return u, nil
 }
 
-// Login returns the user who has an actor's key, as far as this manager knows.
-func (m *Manager) Login(a access.Actor) (u spec.User, err error) {
-	m.fsm.read(func(st *state.State) { u, err = login(st, a) })
-	return u, err
+// Interceptor checks the calls of the service Control.
+func (s *Users) Interceptor() connect.Interceptor {
+	return access.Interceptor{Concerns: needsCheck, Check: s.run}
 }
 
-// checker checks the calls of the service Control.
-type checker struct {
-	s     *service
-	turns *rights.Turns
+func (s *Users) login(a access.Actor) (u spec.User, err error) {
+	s.h.Read(func(st *state.State) { u, err = Login(st, a) })
+	return u, err
 }
 
 // needsCheck reports whether a call is a user's, or needs an entry in the audit log.
@@ -93,23 +91,23 @@ func needsCheck(procedure string, h http.Header) bool {
 }
 
 // run checks a request, has it carried out, and records it.
-func (c checker) run(
+func (s *Users) run(
 	ctx context.Context, procedure string, h http.Header, request proto.Message, handle access.Handler,
 ) error {
-	a, audited := &leader.Act{Actor: c.s.m.actorOf(ctx, h)}, false
+	a, audited := &leader.Act{Actor: s.actorOf(ctx, h)}, false
 	a.Entry, audited = access.Entry(a.Actor, procedure, request)
-	if err := c.s.m.verify(); err != nil {
+	if err := s.h.Verify(); err != nil {
 		return err
 	}
-	if u, _ := c.s.m.Login(a.Actor); len(u.Quota) > 0 && audited {
-		done, err := c.turns.Take(ctx, u.ID)
+	if u, _ := s.login(a.Actor); len(u.Quota) > 0 && audited {
+		done, err := s.turns.Take(ctx, u.ID)
 		if err != nil {
 			return err
 		}
 		defer done()
 	}
 	var err error
-	c.s.m.fsm.read(func(st *state.State) {
+	s.h.Read(func(st *state.State) {
 		describe(st, &a.Entry, request)
 		// The first try was checked and recorded. Its object may be gone by now.
 		a.Once = once.Begin(st, a.Actor, procedure, h, request)
@@ -121,12 +119,12 @@ func (c checker) run(
 		}
 	})
 	if err == nil {
-		err = handle(a.With(ctx), func(m proto.Message) { c.hide(a.User, m) })
+		err = handle(a.With(ctx), func(m proto.Message) { s.hide(a.User, m) })
 	}
 	a.Entry.Result, a.Entry.Reason = access.Outcome(err)
 	// Without a leader the call is made again.
 	if !a.Proposed && connect.CodeOf(err) != connect.CodeUnavailable && (audited || a.Entry.Result == spec.AuditRefused) {
-		if failed := c.s.m.record(ctx, a.Entry, request); err == nil {
+		if failed := s.record(ctx, a.Entry, request); err == nil {
 			return failed // nobody gets a token unrecorded
 		}
 	}
@@ -138,7 +136,7 @@ func admit(st *state.State, a *leader.Act, procedure string) (spec.User, error) 
 	if a.Actor.User == "" {
 		return spec.User{}, nil
 	}
-	u, err := login(st, a.Actor)
+	u, err := Login(st, a.Actor)
 	if err != nil {
 		return u, err
 	}
@@ -152,12 +150,12 @@ func restricted(u spec.User, procedure string) bool {
 }
 
 // hide removes from an answer what a user may not see.
-func (c checker) hide(u spec.User, m proto.Message) {
+func (s *Users) hide(u spec.User, m proto.Message) {
 	if u.ID == "" || u.Role == spec.RoleAdmin {
 		return
 	}
 	access.Hide(m, access.Viewable, access.Own(u, func(id string) (own bool) {
-		c.s.m.fsm.read(func(st *state.State) { own = ownsService(st, u, id) })
+		s.h.Read(func(st *state.State) { own = ownsService(st, u, id) })
 		return own
 	}))
 }
@@ -168,7 +166,7 @@ func ownsService(st *state.State, u spec.User, id string) bool {
 }
 
 // Authorize checks a call that a user makes on a node, and records it before it begins.
-func (s *service) Authorize(
+func (s *Users) Authorize(
 	ctx context.Context, req *connect.Request[shoalv1.AuthorizeRequest],
 ) (*connect.Response[shoalv1.AuthorizeResponse], error) {
 	r := req.Msg
@@ -217,48 +215,7 @@ func (s *service) Authorize(
 	}
 	_, reports := request.(*shoalv1.RecordEventRequest) // of another call, whose refusal is recorded
 	if a.User.ID != "" && (audited || a.Entry.Result == spec.AuditRefused && !reports) {
-		err = cmp.Or(err, s.m.record(ctx, a.Entry, request))
+		err = cmp.Or(err, s.record(ctx, a.Entry, request))
 	}
 	return connect.NewResponse(resp), err
-}
-
-// ReadView answers a container whose API is read-only.
-func (s *service) ReadView(
-	ctx context.Context, req *connect.Request[shoalv1.ReadViewRequest],
-) (*connect.Response[shoalv1.ReadViewResponse], error) {
-	r, has := req.Msg, false
-	if err := s.h.Answer(func(st *state.State) error {
-		t, _ := st.TaskByID(r.Task)
-		has = t.Node == r.Node && t.Spec.API == spec.APIReadOnly && !t.Status.State.Ended()
-		return nil
-	}); err != nil {
-		return nil, err
-	}
-	if !has {
-		return nil, access.Refusal("the node runs no task %.80q with a read-only API", r.Task)
-	}
-	resp := &shoalv1.ReadViewResponse{}
-	var err error
-	switch list := r.List.(type) {
-	case *shoalv1.ReadViewRequest_Services:
-		resp.Services, err = listed(ctx, s.ListServices, list.Services, (*shoalv1.ListServicesResponse).GetServices)
-	case *shoalv1.ReadViewRequest_Tasks:
-		resp.Tasks, err = listed(ctx, s.ListTasks, list.Tasks, (*shoalv1.ListTasksResponse).GetTasks)
-	case *shoalv1.ReadViewRequest_Networks:
-		resp.Networks, err = listed(ctx, s.ListNetworks, list.Networks, (*shoalv1.ListNetworksResponse).GetNetworks)
-	case *shoalv1.ReadViewRequest_Nodes:
-		resp.Nodes, err = listed(ctx, s.ListNodes, list.Nodes, (*shoalv1.ListNodesResponse).GetNodes)
-	}
-	access.Hide(resp, access.Discovery, nil)
-	return connect.NewResponse(resp), err
-}
-
-func listed[Q, A, T any](ctx context.Context, call func(context.Context, *connect.Request[Q]) (*connect.Response[A], error),
-	request *Q, list func(*A) []T,
-) ([]T, error) {
-	resp, err := call(ctx, connect.NewRequest(cmp.Or(request, new(Q))))
-	if err != nil {
-		return nil, err
-	}
-	return list(resp.Msg), nil
 }

@@ -1,4 +1,4 @@
-package control
+package onleader
 
 import (
 	"cmp"
@@ -11,15 +11,13 @@ import (
 	"github.com/shoalnet/shoal/internal/leader"
 )
 
-// imageReports takes the nodes' word on the images that they get for pending tasks.
-type imageReports struct{ m *Manager }
-
-func (h imageReports) hear(ctx context.Context, r *shoalv1.SyncVolumesRequest) error {
+// StoreFetches takes a node's word on the images that it gets for pending tasks.
+func (s *Images) StoreFetches(ctx context.Context, r *shoalv1.SyncVolumesRequest) error {
 	var fetches []state.Fetch
-	h.m.fsm.read(func(st *state.State) { fetches = st.Data().Fetches(r.GetNode()) })
+	s.h.Read(func(st *state.State) { fetches = st.Data().Fetches(r.GetNode()) })
 	for _, f := range fetches {
-		i := slices.IndexFunc(r.GetSteps(), func(s *shoalv1.SyncVolumesRequest_Step) bool {
-			return s.GetMove() == f.Task && s.GetResult() != ""
+		i := slices.IndexFunc(r.GetSteps(), func(step *shoalv1.SyncVolumesRequest_Step) bool {
+			return step.GetMove() == f.Task && step.GetResult() != ""
 		})
 		if i < 0 {
 			continue
@@ -28,10 +26,10 @@ func (h imageReports) hear(ctx context.Context, r *shoalv1.SyncVolumesRequest) e
 		if step := r.GetSteps()[i]; step.GetResult() != state.StepCopied {
 			cmd.Failure = cmp.Or(leader.Cut(step.GetMessage(), leader.MaxSaid), "its node can't get the image")
 		}
-		if err := h.m.host.Reports.Spend(ctx, r.GetNode()); err != nil {
+		if err := s.h.Reports.Spend(ctx, r.GetNode()); err != nil {
 			return err
 		}
-		if _, err := h.m.Propose(ctx, state.Command{ReportImage: cmd}); err != nil {
+		if _, err := s.h.Propose(ctx, state.Command{ReportImage: cmd}); err != nil {
 			return err
 		}
 	}

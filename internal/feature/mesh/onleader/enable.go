@@ -1,10 +1,11 @@
-package control
+package onleader
 
 import (
 	"context"
 	"fmt"
 	"net"
 	"net/netip"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -14,24 +15,24 @@ import (
 )
 
 // EnableMesh turns the mesh on, and tells which nodes aren't in it yet.
-func (s *service) EnableMesh(
+func (b *Board) EnableMesh(
 	ctx context.Context, req *connect.Request[shoalv1.EnableMeshRequest],
 ) (*connect.Response[shoalv1.EnableMeshResponse], error) {
 	if !req.Msg.GetLook() {
-		if _, err := s.h.Propose(ctx, state.Command{EnableMesh: &state.EnableMesh{}}); err != nil {
+		if _, err := b.h.Propose(ctx, state.Command{EnableMesh: &state.EnableMesh{}}); err != nil {
 			return nil, err
 		}
 	}
 	resp := &shoalv1.EnableMeshResponse{}
-	err := s.h.Answer(func(st *state.State) error {
-		resp.Outside = s.m.ways.Outside(st.Nodes())
+	err := b.h.Answer(func(st *state.State) error {
+		resp.Outside = b.Outside(st.Nodes())
 		return nil
 	})
 	return connect.NewResponse(resp), err
 }
 
-// placeJoiner checks that the cluster can reach a node that joins. own is the leader's address.
-func placeJoiner(ctx context.Context, n *spec.Node, cluster state.Cluster, own netip.Addr) error {
+// PlaceJoiner checks that the cluster can reach a node that joins. own is the leader's address.
+func PlaceJoiner(ctx context.Context, n *spec.Node, cluster state.Cluster, own netip.Addr) error {
 	refuse := func(format string, args ...any) error {
 		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf(format, args...))
 	}
@@ -55,3 +56,6 @@ func placeJoiner(ctx context.Context, n *spec.Node, cluster state.Cluster, own n
 	}
 	return c.Close()
 }
+
+// dialBackTimeout bounds the look at whether a joining node can be reached.
+const dialBackTimeout = 3 * time.Second

@@ -1,4 +1,4 @@
-package control
+package onleader
 
 import (
 	"cmp"
@@ -36,7 +36,7 @@ type logins struct {
 	whereabouts func() (managers, roots []string)
 }
 
-func (s *service) logins() logins { return logins{s.h.Propose, s.h.Trust, s.m.Whereabouts} }
+func (s *Users) logins() logins { return logins{s.h.Propose, s.h.Trust, s.whereabouts} }
 
 // certify proposes a change of a user's key, and signs the key.
 func (l logins) certify(
@@ -115,9 +115,7 @@ func outerOf(addrs []string) (string, error) {
 }
 
 // OuterAddrs returns the addresses at which the docker commands of users reach the managers through a NAT.
-func (m *Manager) OuterAddrs() (out []netip.Addr) {
-	var users []spec.User
-	m.fsm.read(func(st *state.State) { users = st.Users() })
+func OuterAddrs(users []spec.User) (out []netip.Addr) {
 	for _, u := range users {
 		for _, k := range u.Keys {
 			for text := range strings.SplitSeq(k.Outer, ",") {

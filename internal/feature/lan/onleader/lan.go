@@ -1,4 +1,5 @@
-package control
+// Package onleader stores the devices and the taken addresses that nodes report, and their config-only networks.
+package onleader
 
 import (
 	"context"
@@ -18,13 +19,20 @@ import (
 // maxTaken bounds the addresses that one report can have replaced.
 const maxTaken = 256
 
-// lanReports takes what the nodes' reports say of their LANs.
-type lanReports struct{ m *Manager }
+// LANs takes what the nodes say of their LANs.
+type LANs struct {
+	h          *leader.Host
+	newNetwork func(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, error)
+}
 
-// hear stores a node's report, if that is new.
-func (l lanReports) hear(ctx context.Context, node string, r *shoalv1.LANReport) error {
-	m := l.m
-	if r == nil || m.host.Level() < spec.LevelLAN {
+// New returns LANs. newNetwork returns the network that a request asks for.
+func New(h *leader.Host, newNetwork func(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, error)) *LANs {
+	return &LANs{h, newNetwork}
+}
+
+// Store stores a node's report, if that is new.
+func (s *LANs) Store(ctx context.Context, node string, r *shoalv1.LANReport) error {
+	if r == nil || s.h.Level() < spec.LevelLAN {
 		return nil
 	}
 	cmd := &state.ReportLAN{Node: node}
@@ -40,19 +48,19 @@ func (l lanReports) hear(ctx context.Context, node string, r *shoalv1.LANReport)
 		}
 	}
 	news := false
-	m.fsm.read(func(st *state.State) { news = cmd.IsNews(st) })
+	s.h.Read(func(st *state.State) { news = cmd.IsNews(st) })
 	if !news {
 		return nil
 	}
-	if err := m.host.Reports.Spend(ctx, node); err != nil {
+	if err := s.h.Reports.Spend(ctx, node); err != nil {
 		return err
 	}
-	_, err := m.Propose(ctx, state.Command{ReportLAN: cmd})
+	_, err := s.h.Propose(ctx, state.Command{ReportLAN: cmd})
 	return err
 }
 
-// configOnly turns the settings of a network into the config of its node.
-func configOnly(n spec.Network) (spec.Network, error) {
+// ConfigOnly turns the settings of a network into the config of its node.
+func ConfigOnly(n spec.Network) (spec.Network, error) {
 	if n.Internal || n.Policy != "" || n.ConfigFrom != "" {
 		return n, errors.New("a config-only network has only subnets and options: give the other settings to the network that uses it")
 	}
@@ -66,7 +74,7 @@ func configOnly(n spec.Network) (spec.Network, error) {
 }
 
 // ConfigureNetwork creates or removes a config-only network of the calling node, which may be a worker.
-func (s *service) ConfigureNetwork(ctx context.Context, req *connect.Request[shoalv1.ConfigureNetworkRequest],
+func (s *LANs) ConfigureNetwork(ctx context.Context, req *connect.Request[shoalv1.ConfigureNetworkRequest],
 ) (*connect.Response[shoalv1.ConfigureNetworkResponse], error) {
 	node, create := req.Msg.GetNode(), req.Msg.GetCreate()
 	if node == "" {
@@ -82,7 +90,7 @@ func (s *service) ConfigureNetwork(ctx context.Context, req *connect.Request[sho
 			return nil, leader.Invalid(errors.New("a worker can't set the labels of a network: omit them, or run this on a manager with --node"))
 		}
 		create.Node, create.ConfigOnly = node, true
-		n, err := newNetwork(create, spec.NewID())
+		n, err := s.newNetwork(create, spec.NewID())
 		if err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-package control
+package onleader
 
 import (
 	"cmp"
@@ -88,16 +88,16 @@ func (h *holdings) of(address string) map[string]holding {
 	return out
 }
 
-// hearAddresses notes what a node reports of floating addresses, and makes events of what it has taken or released.
-func (m *Manager) hearAddresses(n spec.Node, states []*shoalv1.AddressState) {
+// Hear notes what a node reports of floating addresses, and makes events of what it has taken or released.
+func (s *Addresses) Hear(n spec.Node, r *shoalv1.ReportRequest) {
 	now := time.Now()
-	changes, differs := m.holdings.note(n.ID, states, now)
+	changes, differs := s.holdings.note(n.ID, r.GetAddresses(), now)
 	if differs {
-		defer m.host.Reports.TellNews()
+		defer s.h.Reports.TellNews()
 	}
 	for _, c := range changes {
 		var a spec.Address
-		m.fsm.read(func(st *state.State) { a, _ = st.Address(c.address) })
+		s.h.Read(func(st *state.State) { a, _ = st.Address(c.address) })
 		if a.ID != c.address {
 			continue // it was removed
 		}
@@ -107,7 +107,7 @@ func (m *Manager) hearAddresses(n spec.Node, states []*shoalv1.AddressState) {
 		if c.held {
 			e.Action = "take"
 		}
-		m.fsm.events.Add(now, e)
+		s.events.Add(now, e)
 	}
 }
 

@@ -1,4 +1,4 @@
-package control
+package onleader
 
 import (
 	"testing"
@@ -10,7 +10,7 @@ import (
 )
 
 func TestManagerWithoutItsStateCallsNoKeyRemoved(t *testing.T) {
-	if _, err := login(state.New(), access.Actor{Key: "key"}); connect.CodeOf(err) != connect.CodeUnavailable {
+	if _, err := Login(state.New(), access.Actor{Key: "key"}); connect.CodeOf(err) != connect.CodeUnavailable {
 		t.Errorf("got %v", err)
 	}
 }

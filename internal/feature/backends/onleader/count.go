@@ -1,4 +1,4 @@
-package control
+package onleader
 
 import (
 	"slices"
@@ -7,8 +7,8 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// countOutside counts a service's backends in place of its replicas. One runs if a server of it is up.
-func countOutside(v spec.Service, w *shoalv1.Service) {
+// Count counts a service's backends in place of its replicas. One runs if a server of it is up.
+func Count(v spec.Service, w *shoalv1.Service) {
 	w.Desired, w.Running = 0, 0
 	for _, b := range v.Spec.ParsedBackends() {
 		w.Desired++

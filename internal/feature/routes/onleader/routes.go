@@ -1,4 +1,5 @@
-package control
+// Package onleader answers the calls about routes, the proxy and its certificates.
+package onleader
 
 import (
 	"cmp"
@@ -8,6 +9,7 @@ import (
 	"sync"
 
 	"connectrpc.com/connect"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -18,14 +20,41 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// prepareRoutes gives a spec's routes the spelling that is stored, and checks their certificates.
-func (s *service) prepareRoutes(st *state.State, sp *spec.ServiceSpec) (err error) {
+// Routes answers the calls about routes, and keeps their certificates.
+type Routes struct {
+	h            *leader.Host
+	certificates *routecerts.Keeper
+}
+
+var _ interface {
+	leader.Runner
+	prometheus.Collector
+} = (*Routes)(nil)
+
+// New returns Routes. routecerts.Config explains the settings.
+func New(h *leader.Host, defaultIssuer, dnsCommand string) *Routes {
+	return &Routes{h, routecerts.New(routecerts.Config{
+		Read: h.Read, Next: h.Changed, Propose: h.Propose, DefaultIssuer: defaultIssuer, DNSCommand: dnsCommand, Log: h.Log,
+	})}
+}
+
+// Lead orders and renews certificates.
+func (s *Routes) Lead(ctx context.Context) { s.certificates.Run(ctx) }
+
+// Describe implements prometheus.Collector.
+func (*Routes) Describe(ch chan<- *prometheus.Desc) { routecerts.DescribeMetrics(ch) }
+
+// Collect implements prometheus.Collector.
+func (s *Routes) Collect(ch chan<- prometheus.Metric) { s.certificates.Collect(ch) }
+
+// Prepare gives a spec's routes the spelling that is stored, and checks their certificates.
+func (s *Routes) Prepare(st *state.State, sp *spec.ServiceSpec) (err error) {
 	for i, r := range sp.Routes {
 		if sp.Routes[i], err = r.Canonical(); err != nil {
 			return fmt.Errorf("service %s: route %q: %w", sp.Name, r.Name(), err)
 		}
 	}
-	if err := s.m.certificates.CheckRoutes(st, sp.Routes); err != nil {
+	if err := s.certificates.CheckRoutes(st, sp.Routes); err != nil {
 		return fmt.Errorf("service %s: %w", sp.Name, err)
 	}
 	return nil
@@ -72,7 +101,7 @@ func doorWarnings(st *state.State, services []spec.Service) (warnings []string) 
 }
 
 // ListRoutes returns routes with their certificates.
-func (s *service) ListRoutes(
+func (s *Routes) ListRoutes(
 	_ context.Context, req *connect.Request[shoalv1.ListRoutesRequest],
 ) (_ *connect.Response[shoalv1.ListRoutesResponse], err error) {
 	host := req.Msg.Host
@@ -115,7 +144,7 @@ func (s *service) ListRoutes(
 		}
 	}
 	slices.Sort(hosts)
-	certificates := s.m.certificates.Describe(slices.Compact(hosts))
+	certificates := s.certificates.Describe(slices.Compact(hosts))
 	for _, r := range resp.Routes {
 		if api.ToRoute(r.Route).HasCertificate() {
 			r.Certificate = certificates[r.Route.Host]
@@ -128,7 +157,7 @@ func (s *service) ListRoutes(
 }
 
 // RenewRoute has a host's certificate ordered now.
-func (s *service) RenewRoute(
+func (s *Routes) RenewRoute(
 	ctx context.Context, req *connect.Request[shoalv1.RenewRouteRequest],
 ) (*connect.Response[shoalv1.RenewRouteResponse], error) {
 	if first, repeated := leader.FirstResult(ctx); repeated {
@@ -139,16 +168,16 @@ func (s *service) RenewRoute(
 		err = s.h.Verify()
 	}
 	if err == nil {
-		err = s.m.certificates.Renew(ctx, host)
+		err = s.certificates.Renew(ctx, host)
 	}
 	return connect.NewResponse(&shoalv1.RenewRouteResponse{}), err
 }
 
 // ShowProxy returns the cluster's settings for routes.
-func (s *service) ShowProxy(
+func (s *Routes) ShowProxy(
 	context.Context, *connect.Request[shoalv1.ShowProxyRequest],
 ) (*connect.Response[shoalv1.ShowProxyResponse], error) {
-	resp := &shoalv1.ShowProxyResponse{DefaultDirectory: s.m.certificates.DefaultIssuer()}
+	resp := &shoalv1.ShowProxyResponse{DefaultDirectory: s.certificates.DefaultIssuer()}
 	err := s.h.Answer(func(st *state.State) error {
 		set := st.ProxySettings()
 		resp.Proxy, resp.Issuer, resp.Version = api.Proxy(set.Proxy), api.Issuer(set.Issuer), set.Version
@@ -159,7 +188,7 @@ func (s *service) ShowProxy(
 }
 
 // UpdateProxy replaces the cluster's settings for routes.
-func (s *service) UpdateProxy(
+func (s *Routes) UpdateProxy(
 	ctx context.Context, req *connect.Request[shoalv1.UpdateProxyRequest],
 ) (*connect.Response[shoalv1.UpdateProxyResponse], error) {
 	set := state.ProxySettings{
@@ -168,7 +197,7 @@ func (s *service) UpdateProxy(
 	if err := set.Issuer.Validate(); err != nil {
 		return nil, leader.Invalid(err)
 	}
-	if err := s.m.certificates.CheckIssuer(set.Issuer); err != nil {
+	if err := s.certificates.CheckIssuer(set.Issuer); err != nil {
 		return nil, leader.Invalid(err)
 	}
 	_, err := s.h.Propose(ctx, state.Command{UpdateProxy: &state.UpdateProxy{Settings: set}})
@@ -176,18 +205,18 @@ func (s *service) UpdateProxy(
 }
 
 // ShowRouteCA returns the certificate of the cluster's CA for routes.
-func (s *service) ShowRouteCA(
+func (s *Routes) ShowRouteCA(
 	ctx context.Context, _ *connect.Request[shoalv1.ShowRouteCARequest],
 ) (*connect.Response[shoalv1.ShowRouteCAResponse], error) {
 	if err := s.h.Verify(); err != nil {
 		return nil, err
 	}
-	ca, err := s.m.certificates.Authority(ctx)
+	ca, err := s.certificates.Authority(ctx)
 	return connect.NewResponse(&shoalv1.ShowRouteCAResponse{Certificate: string(ca)}), err
 }
 
 // ProxyCertificates gives a node of the proxy the certificates and keys that have changed.
-func (s *service) ProxyCertificates(
+func (s *Routes) ProxyCertificates(
 	ctx context.Context, req *connect.Request[shoalv1.ProxyCertificatesRequest],
 ) (*connect.Response[shoalv1.ProxyCertificatesResponse], error) {
 	term, err := s.h.Term()
@@ -197,17 +226,17 @@ func (s *service) ProxyCertificates(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(term, cancel)()
-	resp, err := s.m.certificates.Changes(ctx, req.Msg)
+	resp, err := s.certificates.Changes(ctx, req.Msg)
 	return connect.NewResponse(resp), err
 }
 
 // ProxyChallenges gives a node of the proxy the answers to the open challenges.
-func (s *service) ProxyChallenges(
+func (s *Routes) ProxyChallenges(
 	_ context.Context, req *connect.Request[shoalv1.ProxyChallengesRequest],
 ) (*connect.Response[shoalv1.ProxyChallengesResponse], error) {
 	if err := s.h.Verify(); err != nil {
 		return nil, err
 	}
-	resp, err := s.m.certificates.Challenges(req.Msg.Node)
+	resp, err := s.certificates.Challenges(req.Msg.Node)
 	return connect.NewResponse(resp), err
 }

@@ -1,4 +1,4 @@
-package control
+package onleader
 
 import (
 	"context"
@@ -34,7 +34,20 @@ const (
 	encryptionWait = time.Hour
 	// encryptionRest is how long old keys are kept for packets that are on their way.
 	encryptionRest = 10 * time.Second
+	// keysInterval is how often the leader looks whether a step is due.
+	keysInterval = 500 * time.Millisecond
 )
+
+// Keys rotates the keys of encrypted networks.
+type Keys struct{ h *leader.Host }
+
+var _ interface {
+	leader.Runner
+	leader.Amender
+} = (*Keys)(nil)
+
+// NewKeys returns Keys.
+func NewKeys(h *leader.Host) *Keys { return &Keys{h} }
 
 // nextEncryption returns the next step, if it can be taken now. settled reports whether a node
 // follows the newest assignment. It is pure.
@@ -73,35 +86,35 @@ func nextEncryption(e spec.Encryption, nodes []spec.Node, settled func(spec.Node
 	return next, true
 }
 
-// keepEncryption takes the steps that are due.
-func (m *Manager) keepEncryption(ctx context.Context) {
-	for sleep.For(ctx, gossipInterval) {
+// Lead takes the steps that are due.
+func (s *Keys) Lead(ctx context.Context) {
+	for sleep.For(ctx, keysInterval) {
 		var was, next spec.Encryption
 		var due bool
-		m.fsm.read(func(st *state.State) {
+		s.h.Read(func(st *state.State) {
 			if was = st.Encryption(); !was.On() {
 				return
 			}
-			settled := func(n spec.Node) bool { return m.host.Reports.Applied(n.ID) >= st.UrgentIndex(n.ID) }
+			settled := func(n spec.Node) bool { return s.h.Reports.Applied(n.ID) >= st.UrgentIndex(n.ID) }
 			next, due = nextEncryption(was, st.Nodes(), settled, time.Now())
 		})
 		if !due {
 			continue
 		}
-		m.log.Info("rotating the keys of encrypted networks", "keep", next.Keep, "use", next.Use, "newest", next.Newest)
-		if _, err := m.Propose(ctx, state.Command{SetEncryption: &state.SetEncryption{Was: was, Next: next}}); err != nil && ctx.Err() == nil {
-			m.log.Warn("can't rotate the keys of encrypted networks; retrying", "error", err)
+		s.h.Log.Info("rotating the keys of encrypted networks", "keep", next.Keep, "use", next.Use, "newest", next.Newest)
+		if _, err := s.h.Propose(ctx, state.Command{SetEncryption: &state.SetEncryption{Was: was, Next: next}}); err != nil && ctx.Err() == nil {
+			s.h.Log.Warn("can't rotate the keys of encrypted networks; retrying", "error", err)
 		}
 	}
 }
 
-// withEncryption is n with what a report says of its WireGuard, as far as the log may have that
+// Amend is n with what a report says of its WireGuard, as far as the log may have that
 // yet. Keys that no node would make are ignored. An agent that starts, or mends its device, reports none
 // for a moment. Its keys stay then, because the other nodes would end their sessions with it.
-func (m *Manager) withEncryption(n spec.Node, r *shoalv1.ReportRequest) spec.Node {
+func (s *Keys) Amend(n spec.Node, r *shoalv1.ReportRequest) spec.Node {
 	had := n.EncryptionKeys
 	n.Encrypts, n.EncryptsWhy, n.EncryptionKeys = false, "", nil
-	if m.host.Level() < 6 {
+	if s.h.Level() < 6 {
 		return n
 	}
 	keys := api.ToEncryptionKeys(r.EncryptionKeys)
@@ -115,7 +128,7 @@ func (m *Manager) withEncryption(n spec.Node, r *shoalv1.ReportRequest) spec.Nod
 }
 
 // RotateEncryption begins a rotation, or tells how it stands.
-func (s *service) RotateEncryption(ctx context.Context, req *connect.Request[shoalv1.RotateEncryptionRequest]) (*connect.Response[shoalv1.RotateEncryptionResponse], error) {
+func (s *Keys) RotateEncryption(ctx context.Context, req *connect.Request[shoalv1.RotateEncryptionRequest]) (*connect.Response[shoalv1.RotateEncryptionResponse], error) {
 	var e spec.Encryption
 	var nodes []spec.Node
 	err := s.h.Answer(func(st *state.State) error {

@@ -1,4 +1,5 @@
-package control
+// Package onleader takes the nodes' lists of volumes, hands out the steps of moves, and renews leases.
+package onleader
 
 import (
 	"context"
@@ -13,9 +14,39 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onleader/leases"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
+
+// Volumes answers the calls about volumes, and keeps the leases of single writers.
+type Volumes struct {
+	h      *leader.Host
+	cfg    Config
+	moving moveProgress
+	leases *leases.Keeper
+	term   uint64
+}
+
+var _ interface {
+	leader.Beginner
+	leader.Runner
+	leader.Amender
+} = (*Volumes)(nil)
+
+// Config is what Volumes needs besides its host.
+type Config struct {
+	// Confirm asks the voters whether this manager still leads in a term.
+	Confirm func(term uint64) bool
+	// StoreFetches takes what a node's request says of images.
+	StoreFetches func(context.Context, *shoalv1.SyncVolumesRequest) error
+}
+
+// New returns Volumes.
+func New(h *leader.Host, cfg Config) *Volumes {
+	keeper := leases.New(leases.Config{Read: h.Read, Propose: h.Propose, Confirm: cfg.Confirm, Log: h.Log})
+	return &Volumes{h: h, cfg: cfg, leases: keeper}
+}
 
 // syncWait is how long SyncVolumes waits for a change. It is also how often a move's progress arrives.
 const syncWait = 500 * time.Millisecond
@@ -51,7 +82,7 @@ func (p *moveProgress) bytes(id string) (copied, total int64) {
 	return p.of[id].GetCopiedBytes(), p.of[id].GetTotalBytes()
 }
 
-func (s *service) moveInfo(st *state.State, m spec.VolumeMove) *shoalv1.VolumeMove {
+func (s *Volumes) moveInfo(st *state.State, m spec.VolumeMove) *shoalv1.VolumeMove {
 	name := func(id string) string {
 		if n, ok := st.NodeByID(id); ok {
 			return n.Name
@@ -60,7 +91,7 @@ func (s *service) moveInfo(st *state.State, m spec.VolumeMove) *shoalv1.VolumeMo
 	}
 	out := &shoalv1.VolumeMove{Id: m.ID, Volumes: m.Volumes, From: m.From, To: m.To, FromName: name(m.From), ToName: name(m.To),
 		Phase: m.Phase, Drain: m.Drain, Leftover: m.Leftover, Message: m.Message, ChangedMs: m.Changed}
-	out.CopiedBytes, out.TotalBytes = s.m.moving.bytes(m.ID)
+	out.CopiedBytes, out.TotalBytes = s.moving.bytes(m.ID)
 	if m.Active() {
 		wait := st.Data().MoveWait(m)
 		out.WaitsFor, out.Stalled = wait.Text, wait.Stalled
@@ -77,11 +108,12 @@ func wireCopies(copies []state.VolumeCopy) (out []*shoalv1.VolumeCopy) {
 }
 
 // ListVolumes tells where the volumes are, what is being moved, and what needs attention.
-func (s *service) ListVolumes(_ context.Context, req *connect.Request[shoalv1.ListVolumesRequest]) (*connect.Response[shoalv1.ListVolumesResponse], error) {
-	return leader.ReadList(s.h, req.Msg, s.volumeList)
+func (s *Volumes) ListVolumes(_ context.Context, req *connect.Request[shoalv1.ListVolumesRequest]) (*connect.Response[shoalv1.ListVolumesResponse], error) {
+	return leader.ReadList(s.h, req.Msg, s.List)
 }
 
-func (s *service) volumeList(st *state.State, req *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error) {
+// List is ListVolumes for a state.
+func (s *Volumes) List(st *state.State, req *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error) {
 	resp := &shoalv1.ListVolumesResponse{}
 	resp.Tracked = st.VolumesIndex("") > 0
 	if req.Copies {
@@ -110,7 +142,7 @@ func (s *service) volumeList(st *state.State, req *shoalv1.ListVolumesRequest) (
 }
 
 // MoveVolume begins or cancels the move of a volume.
-func (s *service) MoveVolume(ctx context.Context, req *connect.Request[shoalv1.MoveVolumeRequest]) (*connect.Response[shoalv1.MoveVolumeResponse], error) {
+func (s *Volumes) MoveVolume(ctx context.Context, req *connect.Request[shoalv1.MoveVolumeRequest]) (*connect.Response[shoalv1.MoveVolumeResponse], error) {
 	r := req.Msg
 	if err := spec.ValidateVolumeName(r.Name); err != nil {
 		return nil, leader.Invalid(err)
@@ -132,12 +164,12 @@ func (s *service) MoveVolume(ctx context.Context, req *connect.Request[shoalv1.M
 }
 
 // SyncVolumes takes a node's list of volumes and the steps of its moves, and returns the moves that it has a part in.
-func (s *service) SyncVolumes(ctx context.Context, req *connect.Request[shoalv1.SyncVolumesRequest]) (*connect.Response[shoalv1.SyncVolumesResponse], error) {
+func (s *Volumes) SyncVolumes(ctx context.Context, req *connect.Request[shoalv1.SyncVolumesRequest]) (*connect.Response[shoalv1.SyncVolumesResponse], error) {
 	r := req.Msg
 	if err := s.reportVolumes(ctx, r); err != nil {
 		return nil, err
 	}
-	if err := (imageReports{s.m}).hear(ctx, r); err != nil {
+	if err := s.cfg.StoreFetches(ctx, r); err != nil {
 		return nil, err
 	}
 	limit := time.NewTimer(syncWait)
@@ -192,7 +224,7 @@ func answerNeeds(data state.Data, r *shoalv1.SyncVolumesRequest, resp *shoalv1.S
 }
 
 // reportVolumes proposes what is new in a node's request.
-func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesRequest) error {
+func (s *Volumes) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesRequest) error {
 	if len(r.Volumes) > state.MaxNodeVolumes || max(len(r.Steps), len(r.GetLocate())) > state.MaxNodeVolumes {
 		return leader.Invalid(fmt.Errorf("a node may report %d volumes at most", state.MaxNodeVolumes))
 	}
@@ -217,7 +249,7 @@ func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesReque
 			}
 			cmd.Found, cmd.Gone = st.VolumeNews(r.Node, r.Index, list)
 		}
-		s.m.moving.note(st.Moves(), r.Node, r.Steps)
+		s.moving.note(st.Moves(), r.Node, r.Steps)
 		for _, w := range r.Steps {
 			step := state.MoveStep{Move: w.GetMove(), Result: w.GetResult(), Message: leader.Cut(w.GetMessage(), leader.MaxSaid)}
 			if st.ExpectsStep(r.Node, step) && !slices.ContainsFunc(cmd.Steps, func(o state.MoveStep) bool { return o.Move == step.Move }) {
@@ -237,4 +269,19 @@ func (s *service) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesReque
 	}
 	_, err = s.h.Propose(ctx, state.Command{ReportVolumes: cmd})
 	return err
+}
+
+// Amend returns a node with the volume plugins of its report, as far as the log may have them yet.
+func (s *Volumes) Amend(n spec.Node, r *shoalv1.ReportRequest) spec.Node {
+	names := r.GetVolumePlugins()
+	n.VolumePlugins = nil
+	if s.h.Level() < spec.LevelContainers {
+		return n
+	}
+	for _, name := range names[:min(len(names), spec.MaxVolumePlugins)] {
+		if name != "" && spec.ValidateVolumeDriver(name) == nil {
+			n.VolumePlugins = append(n.VolumePlugins, name)
+		}
+	}
+	return n
 }
