@@ -2,18 +2,13 @@ package control
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
-	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -111,20 +106,4 @@ func ReadSnapshot(b []byte) (SnapshotInfo, *state.State, error) {
 		return fail("the snapshot can't be used: there is no cluster in it, or its cluster differs from the one in its header")
 	}
 	return info, st, nil
-}
-
-// SaveSnapshot returns all that the managers hold.
-func (s *service) SaveSnapshot(context.Context, *connect.Request[shoalv1.SaveSnapshotRequest]) (*connect.Response[shoalv1.SaveSnapshotResponse], error) {
-	resp := &shoalv1.SaveSnapshotResponse{}
-	err := s.h.Answer(func(st *state.State) (err error) {
-		if st.Trust() == nil {
-			return connect.NewError(connect.CodeFailedPrecondition, errors.New("the cluster has no CA"))
-		}
-		resp.Snapshot, err = writeSnapshot(st, time.Now())
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(resp), nil
 }

@@ -13,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/nodes"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
@@ -103,12 +104,12 @@ func TestReportsAreBounded(t *testing.T) {
 	if own != 1 || len(r.Tasks) != 4 {
 		t.Fatalf("the worker has %d of %d", own, len(r.Tasks))
 	}
-	bound(r)
+	nodes.Bound(r)
 	cmd := &state.ReportTasks{Node: w.node.ID, Tasks: map[string]spec.TaskStatus{}}
 	for id := range r.Tasks {
 		cmd.Tasks[id] = spec.TaskStatus{State: spec.TaskRunning}
 	}
-	if n.mgr.ownTasks(cmd); len(cmd.Tasks) != own {
+	if n.mgr.service.OwnTasks(cmd); len(cmd.Tasks) != own {
 		t.Errorf("of %d tasks of the node %d are left", own, len(cmd.Tasks))
 	}
 	delete(r.Tasks, "nil") // whose state is none

@@ -10,9 +10,6 @@
 // One TCP listener per node carries raft and the API, told apart by ALPN: see
 // package peer, which also says who may call what.
 //
-// A node is down when it has sent no report for 3 s and the leader's own gossip
-// holds it dead, or when it has sent none for 15 s. One witness is not enough
-// for the short time, as rescheduling is dear; and when more than half of the
-// nodes look dead at once, the leader rather suspects itself and waits the long
-// time.
+// This package has Raft, its store, forwarding and the leader's loop. The calls and the other loops belong to parts,
+// which parts.go lists: those below internal here, and each feature's onleader.
 package control

@@ -2,8 +2,12 @@ package control
 
 import (
 	"net/netip"
+	"time"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/liveness"
+	"github.com/shoalnet/shoal/control/internal/trust"
 	"github.com/shoalnet/shoal/control/state"
 	imagesleader "github.com/shoalnet/shoal/internal/feature/images/onleader"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
@@ -13,7 +17,7 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// This file has the exported names whose code is in the manager's parts.
+// This file has the exported names that only pass on to a part of the manager, or read the state.
 
 // Signer is the root that signs.
 func Signer(t *state.Trust) (*peer.Root, error) { return leader.Signer(t) }
@@ -58,3 +62,48 @@ func (m *Manager) OuterAddrs() []netip.Addr {
 	m.fsm.read(func(st *state.State) { users = st.Users() })
 	return usersleader.OuterAddrs(users)
 }
+
+// ReportPace returns by what a large cluster multiplies the time between reports without news.
+func ReportPace(nodes int) time.Duration { return liveness.ReportPace(nodes) }
+
+// StreamPace returns by what the time between signs of life on an assignment stream is multiplied.
+func StreamPace(large bool) time.Duration { return liveness.StreamPace(large) }
+
+// WithoutDataHeader is set in ListBlobs requests to get secrets and configs without their
+// data, which can be 1 MB each. Older managers send the data anyway.
+const WithoutDataHeader = api.WithoutDataHeader
+
+// NewTrust makes the authority of a new cluster.
+func NewTrust(cluster string) (*state.Trust, *peer.Root, error) { return trust.Create(cluster) }
+
+// TrustInfo is what of it every node must know: no key of a root, no token.
+func TrustInfo(t *state.Trust) *shoalv1.Trust { return trust.Info(t) }
+
+// Trust returns the cluster's authority and tokens, as far as this manager has them.
+func (m *Manager) Trust() (t *state.Trust) {
+	m.fsm.read(func(st *state.State) { t = st.Trust() })
+	return t
+}
+
+// LoginChanged returns a channel that is closed when a user or the leader changes, or when the manager stops. Call it
+// before [Manager.Login] and [Manager.Leader]. running is false once the manager has stopped.
+func (m *Manager) LoginChanged() (changed <-chan struct{}, running bool) {
+	n := &m.fsm.logins
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.changed, !n.stopped
+}
+
+// UnlockKey is the cluster's, as far as this manager has it; "" without one.
+func (m *Manager) UnlockKey() (key string, generation uint64) {
+	m.fsm.read(func(st *state.State) { key, generation = st.UnlockKey() })
+	return key, generation
+}
+
+// IsVoter tells whether this manager has a vote in raft's configuration.
+func (m *Manager) IsVoter() bool { return m.voting.votes(m.cfg.Node.ID) }
+
+// Counted tells whether a node has a vote in raft's configuration to stay, as this leader
+// knows it: raft has a configuration from when it is proposed, and a leader that ends
+// before a majority has it may take the node's vote along.
+func (m *Manager) Counted(id string) bool { return m.voting.Counted(id) }

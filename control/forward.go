@@ -33,6 +33,10 @@ import (
 )
 
 const (
+	// maxAttachCalls is how many calls about attached containers a node has in progress. Further ones
+	// wait on the node, so that its reports stay within the leader's limit of calls.
+	maxAttachCalls = 40
+
 	leaderWait    = 10 * time.Second       // default of ForwarderConfig.Wait
 	leaderRetry   = 100 * time.Millisecond // between looks
 	leaderTimeout = time.Second            // for one manager's answer

@@ -14,6 +14,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/eventlog"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -228,3 +230,10 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 }
 
 func (snapshot) Release() {}
+
+func wireEvents(events []state.Event) (out []*shoalv1.Event) {
+	for _, e := range events {
+		out = append(out, &shoalv1.Event{Type: e.Type, Action: e.Action, Id: e.ID, Name: e.Name, Attributes: e.Attributes, Cause: api.Cause(e.Cause)})
+	}
+	return out
+}

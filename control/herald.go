@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -28,17 +28,23 @@ const (
 // seconds to look for another, and then all connect at once. The herald calls only the nodes whose assignments
 // change meanwhile, so that these come first.
 type herald struct {
-	fsm        *fsm
+	host       *leader.Host
 	peer       *peer.Peer
 	addr       string // the leader's control address
 	since      uint64 // index at which the term began
 	largeAbove int
-	reported   func(node string) bool // to this leader
-	log        *slog.Logger
 }
 
-// run calls each such node once. It ends after heraldTime, or with ctx.
-func (h *herald) run(ctx context.Context) {
+var _ interface {
+	leader.Beginner
+	leader.Runner
+} = (*herald)(nil)
+
+// Begin notes the index at which the term begins.
+func (h *herald) Begin(uint64) { h.host.Read(func(s *state.State) { h.since = s.Index() }) }
+
+// Lead calls each such node once. It ends after heraldTime, or with ctx.
+func (h *herald) Lead(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, heraldTime)
 	defer cancel()
 	var calls errgroup.Group
@@ -46,9 +52,9 @@ func (h *herald) run(ctx context.Context) {
 	defer func() { _ = calls.Wait() }()
 	called := map[string]bool{}
 	for sleep.For(ctx, planEvery) {
-		changed := h.fsm.next()
+		changed := h.host.Changed()
 		var due []spec.Node
-		h.fsm.read(func(s *state.State) {
+		h.host.Read(func(s *state.State) {
 			if s.Large(h.largeAbove) {
 				due = s.NodesWhere(func(n *spec.Node) bool {
 					return !called[n.ID] && n.Status == spec.NodeReady && s.UrgentIndex(n.ID) > h.since
@@ -58,12 +64,12 @@ func (h *herald) run(ctx context.Context) {
 		for _, n := range due {
 			called[n.ID] = true
 			// A manager's reports follow Raft at once, but its stream stays with the old leader.
-			if ctx.Err() != nil || n.Role != spec.RoleManager && h.reported(n.ID) {
+			if ctx.Err() != nil || n.Role != spec.RoleManager && h.host.Reports.Told(n.ID) {
 				continue
 			}
 			calls.Go(func() error {
 				if err := h.call(ctx, n); err != nil {
-					h.log.Debug("can't tell a node of the new leader", "node", n.Name, "error", err)
+					h.host.Log.Debug("can't tell a node of the new leader", "node", n.Name, "error", err)
 				}
 				return nil
 			})

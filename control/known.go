@@ -13,11 +13,12 @@ import (
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/feature/users/calls"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // known is an interceptor that refuses users' calls with fields which this build does
 // not know.
-type known struct{ m *Manager }
+type known struct{ self spec.Node }
 
 // WrapUnary implements connect.Interceptor.
 func (k known) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
@@ -25,7 +26,7 @@ func (k known) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		if m, ok := req.Any().(proto.Message); ok && !calls.Of(req.Spec().Procedure).Has(calls.Tolerant) {
 			if at := unknownFields(m.ProtoReflect(), ""); len(at) > 0 {
 				return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the leader %s (%s, feature level %d) doesn't support a part of the command (%s): upgrade Shoal on the managers first",
-					k.m.cfg.Node.Name, k.m.cfg.Node.Build, state.Level, strings.Join(at, ", ")))
+					k.self.Name, k.self.Build, state.Level, strings.Join(at, ", ")))
 			}
 		}
 		return next(ctx, req)

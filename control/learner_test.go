@@ -40,7 +40,7 @@ func firstManager(t *testing.T) *simNode {
 	return n
 }
 
-func voting(n *simNode) func() error {
+func votingAt(n *simNode) func() error {
 	return func() error {
 		if !n.mgr.IsVoter() {
 			return fmt.Errorf("%s has %d entries and no vote", n.node.Name, n.mgr.raft.LastIndex())
@@ -76,7 +76,7 @@ func TestCatchUp(t *testing.T) {
 	for _, n := range []*simNode{b, c} {
 		n.start()
 		join(t, a, n)
-		eventually(t, n.node.Name+" votes", voting(n))
+		eventually(t, n.node.Name+" votes", votingAt(n))
 	}
 	c.stop()
 	fill(t, a, 0, 12)
@@ -133,7 +133,7 @@ func TestLearner(t *testing.T) {
 		}
 		t.Logf("a network was created in %s", time.Since(began))
 	}
-	within(t, 3*time.Minute, "the new manager votes", voting(b))
+	within(t, 3*time.Minute, "the new manager votes", votingAt(b))
 	if got, want := b.mgr.raft.LastIndex(), a.mgr.raft.LastIndex(); got+1 < want {
 		t.Errorf("it votes with entry %d of %d", got, want)
 	}
@@ -168,7 +168,7 @@ func TestLearnerGetsSnapshot(t *testing.T) {
 	if b.mgr.IsVoter() {
 		t.Error("it has a vote before it has the state")
 	}
-	within(t, 3*time.Minute, "the new manager votes", voting(b))
+	within(t, 3*time.Minute, "the new manager votes", votingAt(b))
 	alike(t, a, b)
 }
 

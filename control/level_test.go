@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/nodes"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -141,7 +142,7 @@ func TestFirstLevel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := resp.Msg.Node; n.Level != maxLevel || len(n.Build) != maxBuild {
+	if n := resp.Msg.Node; n.Level != nodes.MaxLevel || len(n.Build) != nodes.MaxBuild {
 		t.Errorf("what a node says of its build is not bounded: %d, %d bytes", n.Level, len(n.Build))
 	}
 }

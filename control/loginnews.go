@@ -39,12 +39,3 @@ func (n *loginNews) follow(r *raft.Raft) (stop func()) {
 		n.changed.Ring()
 	}
 }
-
-// LoginChanged returns a channel that is closed when a user or the leader changes, or when the manager stops. Call it
-// before [Manager.Login] and [Manager.Leader]. running is false once the manager has stopped.
-func (m *Manager) LoginChanged() (changed <-chan struct{}, running bool) {
-	n := &m.fsm.logins
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.changed, !n.stopped
-}

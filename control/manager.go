@@ -8,103 +8,22 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
-	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
-	"github.com/shoalnet/shoal/control/internal/reach"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/feature/backends"
 	usersleader "github.com/shoalnet/shoal/internal/feature/users/onleader"
 	"github.com/shoalnet/shoal/internal/leader"
-	"github.com/shoalnet/shoal/internal/leader/once"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
-
-// Tuning are a manager's timers; the zero value is for a LAN.
-type Tuning struct {
-	// Raft's: a follower that hears nothing for Heartbeat stands for election,
-	// which takes up to Election. 0: 750 ms each.
-	Heartbeat, Election time.Duration
-	// Silence of a node before it is down: when gossip agrees, and regardless.
-	// 0: 3 s and 15 s.
-	DownAfter, DownRegardless time.Duration
-	// Sign of life on assignment streams. 0: 1 s.
-	Alive time.Duration
-	// For how long a new leader waits for the nodes to say how their tasks are before it
-	// says so itself. 0: 2.5 s.
-	FirstReports time.Duration
-	// LargeAbove is the number of nodes above which each gossips only with those that it
-	// shares a network with. 0: state.LargeAbove.
-	LargeAbove int
-}
-
-func (t *Tuning) defaults() {
-	def := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	// Long enough that a manager which is starved for half a second on a busy
-	// machine costs no election, short enough that a dead leader costs 1.5 s.
-	def(&t.Heartbeat, 750*time.Millisecond)
-	def(&t.Election, 750*time.Millisecond)
-	def(&t.DownAfter, 3*time.Second)
-	def(&t.DownRegardless, 15*time.Second)
-	def(&t.Alive, time.Second)
-	def(&t.FirstReports, 2500*time.Millisecond)
-	if t.LargeAbove == 0 {
-		t.LargeAbove = state.LargeAbove
-	}
-}
-
-// ManagerConfig is what a Manager needs.
-type ManagerConfig struct {
-	Node    spec.Node // this one: ID, name, address, control port
-	DataDir string    // raft's files are in RaftDir(DataDir)
-	// Fresh: this node never was a voter, so that a new store is no lost one. It has
-	// a new ID, and the directory none of an earlier life.
-	Fresh bool
-	// Voted: it is known to have been a manager, whatever the directory shows.
-	Voted bool
-	// Seal is the key that raft's files are sealed with; empty: they are not. See
-	// lock.go.
-	Seal []byte
-	// Peer is this node among the others, RaftListener raft's share of its port.
-	Peer         *peer.Peer
-	RaftListener *peer.Conns
-	// Liveness is what this node's gossip holds of the others, by ID.
-	Liveness func() map[string]spec.Liveness
-	// Present reports whether the machine at an address responds, with or without an agent. In a
-	// large cluster it takes the place of Liveness; nil: only silence counts there.
-	Present func(ctx context.Context, addr netip.AddrPort) bool
-	// Moved returns the control address to which a manager has moved before the log could say so, or "". It may be nil.
-	Moved func(id string) string
-	// HostRoutes are prefixes that this machine reaches elsewhere: no new
-	// subnet may overlap one.
-	HostRoutes func() []netip.Prefix
-	Log        *slog.Logger
-	Tuning     Tuning
-	// DefaultIssuer is the ACME directory for routes in a cluster that has chosen none; empty: the cluster's CA.
-	DefaultIssuer string
-	// DNSCommand is the program that sets the records of DNS challenges; empty: there is none.
-	DNSCommand string
-	// Outside is how the leader looks up and checks backends; zero: it does neither.
-	Outside backends.Network
-}
-
-// RaftDir is where a manager keeps raft's log and snapshots.
-func RaftDir(dataDir string) string { return filepath.Join(dataDir, "raft") }
 
 // Manager is one member of the raft cluster.
 type Manager struct {
@@ -115,40 +34,17 @@ type Manager struct {
 	store *store
 	host  *leader.Host
 
-	removal sync.RWMutex // keeps removeNode and refreshNode apart
-
 	trans *transport
 
 	parts   leader.Parts
 	service *service
-
-	reach *reach.Keeper
-
-	watching atomic.Int64 // streams of Watch
+	voting  *voting
+	levels  *levels
 
 	mu         sync.Mutex
 	leadership context.Context // of the current term as leader; nil: not leader, or not ready
 	verified   time.Time       // when leadership was last confirmed by a majority
-	lastSeen   map[string]time.Time
-	faults     map[string][]*shoalv1.ReportRequest_Fault // by node: what it last said it can't do
-	gossipSeen map[string]gossipSeen                     // by node: which keys of gossip it has
-	shows      map[string]string                         // by node: digest of its certificate's root
-	ready      map[string]bool                           // by node: its raft runs, and may be counted on
-	levels     map[string]int                            // by node: feature level of its build
-	adding     string                                    // node that is in raft's configuration, or about to be, before that is committed
-	findings   map[string]map[string]*shoalv1.Finding    // by node and task
-	attaching  attaching                                 // has its own lock
-	halting    map[string]bool                           // by node: its machine goes down
-	wakeNodes  chan struct{}                             // size 1
-	wakeVoters chan struct{}                             // size 1
 }
-
-const (
-	snapshotsKept  = 2
-	proposeTimeout = 5 * time.Second  // until raft takes a proposal, and of a change of its voters
-	commitTimeout  = 20 * time.Second // and until it has agreed: longer than a leader keeps its office without a majority
-	logCached      = 512              // entries of raft's log that are kept in memory
-)
 
 // NewManager opens raft, which waits to be added by a leader, or for Bootstrap, when
 // it has no configuration yet. Its error is a *StoreLostError when this node may not
@@ -161,12 +57,10 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	if cfg.HostRoutes == nil {
 		cfg.HostRoutes = func() []netip.Prefix { return nil }
 	}
-	m := &Manager{cfg: cfg, log: cfg.Log, fsm: newFSM(cfg.Log), lastSeen: map[string]time.Time{}, wakeNodes: make(chan struct{}, 1), wakeVoters: make(chan struct{}, 1)}
+	m := &Manager{cfg: cfg, log: cfg.Log, fsm: newFSM(cfg.Log)}
 	m.host = &leader.Host{Store: replica{m}, Reports: leader.NewReports(m.fsm.read, cfg.Liveness, cfg.Tuning.FirstReports),
 		Created: m.fsm.created, Log: cfg.Log}
-	m.reach = reach.New(reach.Config{Read: m.fsm.read, Propose: m.Propose, Alive: m.alive, Log: cfg.Log,
-		Warm: func(nodes int) time.Duration { return (ReportPace(nodes) + 4) * cfg.Tuning.Alive }})
-	m.buildParts()
+	wakeVoters := make(chan struct{}, 1)
 	var err error
 	if m.store, err = openStore(cfg); err != nil {
 		return nil, err
@@ -184,7 +78,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		}
 	}
 	m.trans = newTransport(cfg.RaftListener.Borrow(), cfg.Peer, m.address(), logger, m.admit, once(func() uint64 { return m.raft.CurrentTerm() }),
-		once(func() uint64 { return m.raft.LastIndex() }), func() { leader.Wake(m.wakeVoters) }, ready)
+		once(func() uint64 { return m.raft.LastIndex() }), func() { leader.Wake(wakeVoters) }, ready)
 	m.trans.dialer.moved = cfg.Moved
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(cfg.Node.ID)
@@ -212,6 +106,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		}
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
+	m.buildParts(wakeVoters)
 	close(ready)
 	return m, nil
 }
@@ -249,12 +144,6 @@ func (m *Manager) admit(c peer.Caller, cmd any) error {
 	return fmt.Errorf("%s is not in the Raft configuration", c)
 }
 
-// UnlockKey is the cluster's, as far as this manager has it; "" without one.
-func (m *Manager) UnlockKey() (key string, generation uint64) {
-	m.fsm.read(func(st *state.State) { key, generation = st.UnlockKey() })
-	return key, generation
-}
-
 // Standing is what the managers' node list says, as far as this manager has it;
 // see [peer.Standing]. Without a node it is none: a new manager is there when it has
 // carried out the log's first command, which makes the cluster, and not yet the next,
@@ -268,10 +157,6 @@ func (m *Manager) Standing(id string) (role string, index uint64) {
 
 func (m *Manager) address() raft.ServerAddress {
 	return raft.ServerAddress(net.JoinHostPort(m.cfg.Node.Addr.String(), strconv.Itoa(m.cfg.Node.ControlPort)))
-}
-
-func raftAddress(n spec.Node) raft.ServerAddress {
-	return raft.ServerAddress(netip.AddrPortFrom(n.Addr, uint16(n.ControlPort)).String())
 }
 
 // Bootstrap makes this manager the first of a new cluster. Run must be running.
@@ -384,20 +269,11 @@ func (m *Manager) lead(ctx context.Context) {
 		}
 		return
 	}
-	m.reach.Begin()
 	m.parts.Begin(term)
 	m.host.Reports.Begin()
 	defer m.host.Reports.End()
-	herald := &herald{fsm: m.fsm, peer: m.cfg.Peer, addr: string(m.address()), largeAbove: m.cfg.Tuning.LargeAbove,
-		log: m.log, reported: m.host.Reports.Told}
-	m.fsm.read(func(s *state.State) { herald.since = s.Index() })
-	now := time.Now()
 	m.mu.Lock()
-	m.leadership, m.verified = ctx, now
-	m.lastSeen, m.faults, m.ready, m.shows = map[string]time.Time{}, map[string][]*shoalv1.ReportRequest_Fault{}, map[string]bool{}, map[string]string{}
-	m.gossipSeen, m.levels = map[string]gossipSeen{}, map[string]int{}
-	m.halting = nil
-	m.findings = map[string]map[string]*shoalv1.Finding{}
+	m.leadership, m.verified = ctx, time.Now()
 	m.mu.Unlock()
 	m.log.Info("became leader")
 	defer func() {
@@ -406,37 +282,7 @@ func (m *Manager) lead(ctx context.Context) {
 		m.mu.Unlock()
 		m.log.Info("lost leadership")
 	}()
-	var wg sync.WaitGroup
-	wg.Go(func() { m.schedule(ctx) })
-	wg.Go(func() { herald.run(ctx) })
-	wg.Go(func() { m.monitor(ctx, now) })
-	wg.Go(func() { m.reach.Lead(ctx) })
-	wg.Go(func() { once.Forget(ctx, m.fsm.read, m.Propose) })
-	wg.Go(func() { m.keepVoters(ctx) })
-	wg.Go(func() { m.keepGossipKeys(ctx) })
-	wg.Go(func() { m.keepRoots(ctx) })
-	wg.Go(func() { m.parts.Lead(ctx) })
-	wg.Wait()
-}
-
-// IsVoter tells whether this manager has a vote in raft's configuration.
-func (m *Manager) IsVoter() bool { return m.votes(m.cfg.Node.ID) }
-
-// Counted tells whether a node has a vote in raft's configuration to stay, as this leader
-// knows it: raft has a configuration from when it is proposed, and a leader that ends
-// before a majority has it may take the node's vote along.
-func (m *Manager) Counted(id string) bool {
-	if !m.votes(id) { // asked first: what is added meanwhile is noted before it is seen there
-		return false
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.adding != id
-}
-
-// votes tells whether a node has a vote in raft's configuration.
-func (m *Manager) votes(id string) bool {
-	return slices.ContainsFunc(m.raft.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return string(s.ID) == id && s.Suffrage == raft.Voter })
+	m.parts.Lead(ctx)
 }
 
 // Leader is the leader's node ID and control address; empty while unknown.
@@ -494,7 +340,7 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	if a := leader.ActOf(ctx); a != nil {
 		c = c.Hiding(a.Private)
 	}
-	level, err := m.allowed(c)
+	level, err := m.levels.allowed(c)
 	if err != nil {
 		return state.Result{}, err
 	}
@@ -569,6 +415,19 @@ func (m *Manager) confirm(term uint64) bool {
 // fails with CodeUnavailable.
 func (m *Manager) Handler() http.Handler {
 	_, h := shoalv1connect.NewControlHandler(m.service, peer.CompressLarge(), connect.WithReadMaxBytes(state.MaxCommand),
-		connect.WithInterceptors(m.service.Interceptor(), peer.Owner{}, known{m}))
+		connect.WithInterceptors(m.service.Interceptor(), peer.Owner{}, known{m.cfg.Node}))
 	return h
+}
+
+// replica implements leader.Store.
+type replica struct{ m *Manager }
+
+func (r replica) Read(fn func(*state.State))     { r.m.fsm.read(fn) }
+func (r replica) Changed() <-chan struct{}       { return r.m.fsm.next() }
+func (r replica) Leads() bool                    { return r.m.IsLeader() }
+func (r replica) Verify() error                  { return r.m.verify() }
+func (r replica) Term() (context.Context, error) { return r.m.sureTerm() }
+
+func (r replica) Propose(ctx context.Context, c state.Command) (state.Result, error) {
+	return r.m.Propose(ctx, c)
 }

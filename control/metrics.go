@@ -6,9 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/control/internal/census"
 	"github.com/shoalnet/shoal/internal/leader"
-	"github.com/shoalnet/shoal/spec"
 )
 
 // MaxServiceSeries is how many services have series of their own in a metric; what
@@ -16,10 +15,9 @@ import (
 const MaxServiceSeries = leader.MaxServiceSeries
 
 // OtherServices is no name that a service can have.
-const OtherServices = "(others)"
+const OtherServices = census.OtherServices
 
-// metrics of a manager. What the leader says of the cluster no other manager says,
-// so that a sum over all nodes counts nothing twice.
+// The metrics of Raft. The parts have those of the cluster.
 var (
 	raftDesc = func(name, help string) *prometheus.Desc {
 		return prometheus.NewDesc("shoal_raft_"+name, help, nil, nil)
@@ -33,19 +31,11 @@ var (
 	descContact     = raftDesc("last_contact_seconds", "Time since this manager heard of the leader; 0 on the leader.")
 	descVoters      = raftDesc("voters", "Managers that vote, as this one has it.")
 	descStuck       = raftDesc("stuck", "1: this manager met an entry that it can't read, and applies nothing more.")
-
-	descNodes    = leader.Desc("nodes", "Nodes, by status, role and availability.", "status", "role", "availability")
-	descNetworks = leader.Desc("networks", "Networks.")
-	descServices = leader.Desc("services", "Services.")
-	descTasks    = leader.Desc("tasks", "Tasks that are kept, by state.", "state")
-	descDesired  = leader.Desc("service_replicas_desired", "Replicas that a service shall have.", "service")
-	descRunning  = leader.Desc("service_replicas_running", "Replicas of a service that run.", "service")
 )
 
 // Describe implements prometheus.Collector.
 func (m *Manager) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descLeader, descLeaderKnown, descTerm, descCommitted, descApplied, descLast, descContact, descVoters, descStuck,
-		descNodes, descNetworks, descServices, descTasks, descDesired, descRunning} {
+	for _, d := range []*prometheus.Desc{descLeader, descLeaderKnown, descTerm, descCommitted, descApplied, descLast, descContact, descVoters, descStuck} {
 		ch <- d
 	}
 	m.parts.Describe(ch)
@@ -83,45 +73,7 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(descVoters, float64(voters))
 	gauge(descStuck, is(m.Stuck() != nil))
-	if !leads {
-		return
-	}
-	m.parts.Collect(ch)
-	type nodeKind struct{ status, role, availability string }
-	nodes, tasks := map[nodeKind]int{}, map[string]int{}
-	desired, running := map[string]int{}, map[string]int{}
-	networks, services := 0, 0
-	for _, s := range spec.TaskStates() {
-		tasks[s] = 0
-	}
-	m.fsm.read(func(st *state.State) {
-		for _, n := range st.Nodes() {
-			nodes[nodeKind{n.Status, n.Role, n.Availability}]++
-		}
-		networks = len(st.Networks())
-		for state, n := range st.TaskStates() {
-			tasks[state.String()] = n
-		}
-		for i, v := range st.Services() { // by name: those beyond the bound are the same ones for as long as names are
-			services++
-			name := v.Spec.Name
-			if i >= MaxServiceSeries {
-				name = OtherServices
-			}
-			desired[name] += st.Desired(v.ID)
-			running[name] += st.Running(v.ID)
-		}
-	})
-	for k, n := range nodes {
-		gauge(descNodes, float64(n), k.status, k.role, k.availability)
-	}
-	gauge(descNetworks, float64(networks))
-	gauge(descServices, float64(services))
-	for s, n := range tasks {
-		gauge(descTasks, float64(n), s)
-	}
-	for name, n := range desired {
-		gauge(descDesired, float64(n), name)
-		gauge(descRunning, float64(running[name]), name)
+	if leads {
+		m.parts.Collect(ch)
 	}
 }

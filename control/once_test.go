@@ -41,7 +41,7 @@ func currentCluster(t *testing.T) []*simNode {
 		n := currentNode(t, name)
 		n.start()
 		join(t, all[0], n)
-		eventually(t, name+" votes", voting(n))
+		eventually(t, name+" votes", votingAt(n))
 		all = append(all, n)
 	}
 	return all

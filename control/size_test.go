@@ -9,7 +9,8 @@ import (
 // TestPackageStaysSmall keeps new features out of the central types.
 func TestPackageStaysSmall(t *testing.T) {
 	sizetest.Check(t, sizetest.Limits{
-		Types:  []sizetest.Type{{Name: "service", Methods: 117, Fields: 1}, {Name: "Manager", Methods: 90, Fields: 39}},
-		Advice: `give the feature a type of its own: see "Keep the central types small" in CONTRIBUTING.md`,
+		Lines:  4800,
+		Types:  []sizetest.Type{{Name: "Manager", Methods: 48, Fields: 14, Wrappers: []string{"Autolock", "replica"}}},
+		Advice: `put calls and loops into a part, and only list it in parts.go: see "Where new code goes" in CONTRIBUTING.md`,
 	})
 }

@@ -426,34 +426,5 @@ func (s *store) SetUint64(k []byte, v uint64) error {
 // end lets go of whoever waits for the disk.
 func (s *store) end() { s.once.Do(func() { close(s.closed) }) }
 
-// DiskErr is why the managers' log could not be written last; nil when it could.
-func (m *Manager) DiskErr() error {
-	if p := m.store.err.Load(); p != nil {
-		return *p
-	}
-	return nil
-}
-
-// StoreID names what this manager votes from.
-func (m *Manager) StoreID() string { return m.store.id }
-
 // markInterval is how often the mark is brought up to what the store has.
 const markInterval = 30 * time.Second
-
-// keepMark writes down how far the store is.
-func (m *Manager) keepMark(last mark) mark {
-	keepReserve(m.cfg)
-	k := mark{Node: m.cfg.Node.ID, Store: m.store.id, Term: m.raft.CurrentTerm()}
-	var l raft.Log
-	if i, err := m.store.LastIndex(); err == nil && i > 0 && m.store.GetLog(i, &l) == nil {
-		k.LastTerm, k.LastIndex = l.Term, l.Index
-	}
-	if k.Format = markFormat; k == last {
-		return last
-	}
-	if err := k.save(m.cfg.DataDir); err != nil {
-		m.log.Debug("can't save voter.json; retrying", "error", err)
-		return last
-	}
-	return k
-}

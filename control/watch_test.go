@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/watch"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -109,7 +110,7 @@ func TestWatchOfTasks(t *testing.T) {
 		return &shoalv1.TaskStatus{State: "shutdown", Released: true}
 	})
 	until("it is gone", func(r *shoalv1.WatchResponse) bool { return len(r.Tasks) == 0 })
-	for _, bad := range []*shoalv1.WatchRequest{{}, {Tasks: make([]string, maxWatched+1)}} {
+	for _, bad := range []*shoalv1.WatchRequest{{}, {Tasks: make([]string, watch.MaxWatched+1)}} {
 		s, err := n.ctl.Watch(testCtx(t), connect.NewRequest(bad))
 		if err != nil {
 			t.Fatal(err)

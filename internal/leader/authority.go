@@ -5,6 +5,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/peer"
 )
@@ -45,4 +46,13 @@ func (h *Host) Trust() (*state.Trust, state.Cluster, error) {
 		err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the cluster has no CA"))
 	}
 	return t, c, err
+}
+
+// ClusterInfo returns what was fixed at init, for the API.
+func ClusterInfo(c state.Cluster) *shoalv1.Cluster {
+	out := &shoalv1.Cluster{Id: c.ID, SubnetSize: int32(c.SubnetSize), DataPathPort: int32(c.DataPathPort), Encrypt: c.Encrypt, Mesh: c.Mesh}
+	for _, p := range c.Pools {
+		out.AddressPools = append(out.AddressPools, p.String())
+	}
+	return out
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -46,11 +47,16 @@ type Keeper struct {
 	stored  bool              // the state may have a verdict
 }
 
+var _ interface {
+	leader.Beginner
+	leader.Runner
+} = (*Keeper)(nil)
+
 // New returns a Keeper without reports.
 func New(cfg Config) *Keeper { return &Keeper{cfg: cfg, reports: map[string]Report{}} }
 
 // Begin forgets the reports of an earlier leadership.
-func (k *Keeper) Begin() {
+func (k *Keeper) Begin(uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.began, k.reports, k.stored = time.Now(), map[string]Report{}, true

@@ -1,0 +1,149 @@
+package attached
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/spec"
+)
+
+const (
+	// adoptWithin is for how long after its join a node may bring containers. Later, only managers create them.
+	adoptWithin = time.Minute
+	maxAdopted  = 1000 // containers, and networks
+)
+
+// Adopt takes over the containers and bridge networks that a node had before it joined. It takes all or none.
+func (s *Containers) Adopt(
+	ctx context.Context, req *connect.Request[shoalv1.AdoptRequest],
+) (*connect.Response[shoalv1.AdoptResponse], error) {
+	r := req.Msg
+	if max(len(r.Tasks), len(r.Networks)) > maxAdopted {
+		return nil, leader.Invalid(fmt.Errorf("a node can bring %d containers and as many networks: remove some", maxAdopted))
+	}
+	var draft state.Draft
+	err := s.h.Answer(func(st *state.State) (err error) {
+		n, _ := st.NodeByID(r.Node)
+		if time.Since(time.UnixMilli(n.Created)) > adoptWithin ||
+			slices.ContainsFunc(st.TasksOfNode(r.Node), func(t spec.Task) bool { return t.Service == "" }) {
+			return fmt.Errorf("%w: a node can bring containers only when it joins", state.ErrInvalid)
+		}
+		draft, err = st.Draft()
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	st, err := draft.State()
+	if err != nil {
+		return nil, leader.Error(err)
+	}
+	commands, err := adoption(st, r)
+	if err != nil {
+		return nil, leader.AsError(err)
+	}
+	resp := &shoalv1.AdoptResponse{}
+	for _, c := range commands { // after a failure the node leaves again, which removes them
+		res, err := s.h.Propose(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		if res.Task != nil {
+			resp.Tasks = append(resp.Tasks, api.Task(*res.Task))
+		}
+	}
+	return connect.NewResponse(resp), nil
+}
+
+// adoption returns the commands of a request, which it has tried on a copy of the state.
+func adoption(st *state.State, r *shoalv1.AdoptRequest) (commands []state.Command, _ error) {
+	try := func(c state.Command) error {
+		err := st.Try(c.Stamped(st.Level())).Err
+		if err == nil {
+			commands = append(commands, c)
+		}
+		return err
+	}
+	own := map[string]bool{} // the networks by ID, and whether each has kept its subnets
+	for _, wire := range r.Networks {
+		n, err := api.ToNetwork(wire)
+		if err != nil {
+			return nil, leader.Invalid(err)
+		}
+		n.Node, n.VNI, n.Version = r.Node, 0, 0
+		if n.OnLAN() || n.ConfigOnly() {
+			// Only admins decide who is on a LAN.
+			return nil, leader.Invalid(fmt.Errorf("network %s is for the LAN, and can't come along: remove it with its containers, "+
+				"and create it again in the cluster", n.Name))
+		}
+		n.Driver = spec.DriverBridge
+		if own[n.ID] = try(state.Command{CreateNetwork: &state.CreateNetwork{Network: n}}) == nil; own[n.ID] {
+			continue
+		}
+		c := &state.CreateNetwork{Network: n}
+		for _, p := range n.Subnets {
+			c.IPv6 = c.IPv6 || p.Addr().Is6()
+		}
+		c.Network.Subnets, c.Network.Gateways, c.Network.IPRanges, c.Network.Reserved = nil, nil, nil, nil
+		if err := try(state.Command{CreateNetwork: c}); err != nil {
+			return nil, err
+		}
+	}
+	for _, wire := range r.Tasks {
+		c, err := adopted(wire, r.Node, own)
+		if err != nil {
+			return nil, leader.Invalid(fmt.Errorf("container %s: %w", wire.GetName(), err))
+		}
+		if other := c.Spec.NetworkOf; other != "" && !slices.ContainsFunc(r.Tasks, func(t *shoalv1.Task) bool { return t.Id == other }) {
+			return nil, leader.Invalid(fmt.Errorf("container %s: the container whose network it shares is gone", c.Name))
+		}
+		if err := try(state.Command{CreateTask: c}); err != nil {
+			return nil, err
+		}
+	}
+	return commands, nil
+}
+
+// adopted returns the command for a container. It gets nothing of the cluster that an attached container doesn't.
+func adopted(wire *shoalv1.Task, node string, own map[string]bool) (*state.CreateTask, error) {
+	t, err := api.ToTask(wire)
+	if err != nil {
+		return nil, err
+	}
+	if t.Spec.Image == "" || t.Spec.Owner.Foreign() || len(t.Spec.Secrets)+len(t.Spec.Configs) > 0 {
+		return nil, errors.New("only containers without secrets and configs can be taken over")
+	}
+	t.Spec.Pull = spec.PullNever // the node has its image
+	c := &state.CreateTask{
+		ID: t.ID, Name: t.Name, Node: node, Spec: t.Spec, Ports: t.Ports, Created: t.Created, Docker: t.Docker,
+		Later: t.Status.State.Ended(), Adopted: &state.Adopted{Run: t.Run, Status: t.Status},
+	}
+	for _, a := range t.Attachments {
+		kept, isOwn := own[a.Network]
+		to := spec.NetworkAttachment{Network: a.Network, Aliases: a.Aliases, Iface: a.Iface, MAC: a.MAC}
+		switch {
+		case a.Leaving != 0 || t.Spec.NetworkOf != "":
+			continue
+		case a.Fixed && !kept:
+			return nil, fmt.Errorf("the cluster has another use for the subnet of its fixed address %s: remove the container", a.Addrs)
+		case kept && (a.Fixed || !c.Later):
+			to.Addrs = a.Addrs
+			if !a.Fixed {
+				c.Adopted.Loose = append(c.Adopted.Loose, a.Network)
+			}
+		case !isOwn && a.Network != spec.HostNetwork && a.Network != spec.NoneNetwork:
+			to.Network, to.Aliases = spec.DefaultNetwork, nil
+		}
+		c.Networks = append(c.Networks, to)
+	}
+	return c, nil
+}

@@ -1,0 +1,136 @@
+package attached
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// This file answers what a node reads about attached containers. attach.go has the changes.
+
+const (
+	// How long a list waits for a change. A call for a task soon makes room for the next.
+	awaitTask     = 500 * time.Millisecond
+	awaitNetworks = 20 * time.Second
+	// awaitShare: a waiting list takes one part in so many of a processor at most.
+	awaitShare = 100
+)
+
+// readUntil calls look after each change of the state, until it returns true or the time is over.
+func (s *Containers) readUntil(ctx context.Context, limit time.Duration, look func(*state.State) (bool, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		changed, done := s.h.Changed(), false
+		var took time.Duration
+		err := s.h.Answer(func(st *state.State) (err error) {
+			began := time.Now()
+			done, err = look(st)
+			took = time.Since(began)
+			return err
+		})
+		if err != nil || done || !sleep.For(ctx, min(awaitShare*took, awaitTask)) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		}
+	}
+}
+
+// ListAttachable lists the networks to which a node may attach containers.
+func (s *Containers) ListAttachable(ctx context.Context, req *connect.Request[shoalv1.ListAttachableRequest]) (*connect.Response[shoalv1.ListAttachableResponse], error) {
+	r, resp := req.Msg, &shoalv1.ListAttachableResponse{}
+	var nets []spec.Network
+	err := s.readUntil(ctx, awaitNetworks, func(st *state.State) (bool, error) {
+		if r.GetRef() != "" {
+			n, err := st.Attachable(r.GetNode(), r.GetRef())
+			nets = []spec.Network{n}
+			return true, err
+		}
+		nets = nets[:0]
+		var ids []byte
+		for _, n := range st.Networks() {
+			if _, err := st.Attachable(r.GetNode(), n.ID); err == nil {
+				nets, ids = append(nets, n), append(ids, n.ID...)
+			}
+		}
+		resp.Version = spec.DerivedID(string(ids))
+		return resp.GetVersion() != r.GetSeen(), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range nets {
+		n.Labels = nil // attaching doesn't need them
+		resp.Networks = append(resp.Networks, api.Network(n))
+	}
+	return connect.NewResponse(resp), nil
+}
+
+// ListAttached lists a node's attached containers.
+func (s *Containers) ListAttached(ctx context.Context, req *connect.Request[shoalv1.ListAttachedRequest]) (*connect.Response[shoalv1.ListAttachedResponse], error) {
+	r, resp := req.Msg, &shoalv1.ListAttachedResponse{}
+	var tasks []spec.Task
+	err := s.readUntil(ctx, awaitTask, func(st *state.State) (bool, error) {
+		if r.GetTask() == "" {
+			tasks, _ = st.AttachedTasks(r.GetNode(), toOwner(r.GetOwner()))
+			return true, nil
+		}
+		tasks = nil
+		if t, err := st.AttachedTask(r.GetNode(), r.GetTask()); err == nil {
+			tasks = []spec.Task{t}
+		}
+		return len(tasks) == 0 || tasks[0].Version != r.GetSeen(), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range tasks {
+		resp.Tasks = append(resp.Tasks, api.Task(t))
+	}
+	return connect.NewResponse(resp), nil
+}
+
+func toOwner(o *shoalv1.Owner) spec.Owner {
+	return spec.Owner{Kind: o.GetKind(), ID: o.GetId(), Netns: o.GetNetns()}
+}
+
+// OfferAddress names a free address, for Docker, which needs one before it names the container.
+// Offers go down the subnet, so that two nodes get different ones. Allocation goes up.
+func (s *Containers) OfferAddress(_ context.Context, req *connect.Request[shoalv1.OfferAddressRequest]) (*connect.Response[shoalv1.OfferAddressResponse], error) {
+	r, resp := req.Msg, &shoalv1.OfferAddressResponse{}
+	subnet, err := netip.ParsePrefix(r.GetSubnet())
+	if err != nil {
+		return nil, leader.Invalid(fmt.Errorf("subnet: %w", err))
+	}
+	err = s.h.Answer(func(st *state.State) error {
+		n, err := st.Attachable(r.GetNode(), r.GetNetwork())
+		if err != nil {
+			return err
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		addr, err := st.FreeAddress(n.ID, subnet, s.offered[subnet])
+		if addr.IsValid() {
+			if s.offered == nil {
+				s.offered = map[netip.Prefix]netip.Addr{}
+			}
+			s.offered[subnet], resp.Addr = addr, addr.String()
+		}
+		return err
+	})
+	return connect.NewResponse(resp), err
+}

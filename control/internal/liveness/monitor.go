@@ -1,0 +1,155 @@
+// Package liveness decides which nodes are down.
+//
+// A node is down when it has sent no report for 3 s and the leader's own gossip
+// holds it dead, or when it has sent none for 15 s. One witness is not enough
+// for the short time, as rescheduling is dear; and when more than half of the
+// nodes look dead at once, the leader rather suspects itself and waits the long
+// time.
+package liveness
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"sync"
+	"time"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Config is what a Monitor needs besides its host. control.ManagerConfig explains the fields.
+type Config struct {
+	Self       string // ID
+	Timers     Timers
+	LargeAbove int
+	Liveness   func() map[string]spec.Liveness
+	Present    func(context.Context, netip.AddrPort) bool
+}
+
+// Monitor keeps the status of the nodes.
+type Monitor struct {
+	h    *leader.Host
+	cfg  Config
+	wake chan struct{} // size 1
+
+	mu       sync.Mutex
+	lastSeen map[string]time.Time
+	halting  map[string]bool // by node: its machine goes down
+}
+
+var _ interface {
+	leader.Beginner
+	leader.Hearer
+	leader.Runner
+} = (*Monitor)(nil)
+
+// New returns a Monitor that has heard of no node.
+func New(h *leader.Host, cfg Config) *Monitor {
+	return &Monitor{h: h, cfg: cfg, wake: make(chan struct{}, 1), lastSeen: map[string]time.Time{}}
+}
+
+// Begin forgets the signs of life.
+func (s *Monitor) Begin(uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastSeen, s.halting = map[string]time.Time{}, nil
+}
+
+// Hear takes a report as a sign of life.
+func (s *Monitor) Hear(n spec.Node, r *shoalv1.ReportRequest) {
+	s.Seen(n.ID)
+	s.halts(n.ID, r.GetHalting())
+}
+
+// monitorInterval is how often silence is looked at.
+const monitorInterval = 200 * time.Millisecond
+
+// Seen notes a sign of life of a node.
+func (s *Monitor) Seen(id string) {
+	s.mu.Lock()
+	s.lastSeen[id] = time.Now()
+	s.mu.Unlock()
+}
+
+// halts notes whether a node says that its machine goes down.
+func (s *Monitor) halts(id string, does bool) {
+	s.mu.Lock()
+	was := s.halting[id]
+	if does {
+		if s.halting == nil {
+			s.halting = map[string]bool{}
+		}
+		s.halting[id] = true
+	} else {
+		delete(s.halting, id)
+	}
+	s.mu.Unlock()
+	if does && !was {
+		leader.Wake(s.wake)
+	}
+}
+
+// Lead keeps the nodes' status as what was heard of them says.
+func (s *Monitor) Lead(ctx context.Context) {
+	since := s.h.Reports.Began()
+	t := time.NewTicker(monitorInterval)
+	defer t.Stop()
+	var machines machines
+	defer machines.wg.Wait()
+	restraint := restraint{began: since}
+	var nodes []spec.Node
+	var declared time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.wake:
+		case <-t.C:
+		}
+		var large bool
+		s.h.Read(func(st *state.State) { nodes, large = st.AppendNodes(nodes[:0]), st.Large(s.cfg.LargeAbove) })
+		s.mu.Lock()
+		seen := silentSince(s.lastSeen, since)
+		since = time.Now()
+		live, tuning := s.cfg.Liveness(), s.cfg.Timers.among(nodes)
+		if large {
+			tuning.DownAfter += (ReportPace(len(nodes)) - ReportPace(0)) * tuning.Alive
+			silent := func(id string) bool { return since.Sub(seen(id)) > tuning.DownAfter }
+			live = machines.liveness(ctx, nodes, s.cfg.Present, silent)
+			held := restraint.holds(since)
+			tuning.DownRegardless = restraint.limit(nodes, func(id string) bool { return silent(id) && live[id] != spec.PeerDead }, since, tuning.DownRegardless)
+			if !held && restraint.holds(since) && since.Sub(restraint.began) > s.cfg.Timers.DownRegardless { // all are late for a new leader
+				s.h.Log.Warn("many nodes are late with their reports; keeping the tasks of those whose machines respond", "for_at_most", holdMost)
+			}
+		}
+		changes := judge(nodes, s.cfg.Self, seen, live, s.halting, time.Now(), tuning)
+		s.mu.Unlock()
+		if len(changes) == 0 || large && time.Since(declared) < declareEvery {
+			continue
+		}
+		declared = time.Now()
+		for _, c := range changes {
+			s.h.Log.Info("node status", "id", c.ID, "status", c.Status, "message", c.Message)
+		}
+		if _, err := s.h.Propose(ctx, state.Command{SetNodeStatus: &state.SetNodeStatus{Nodes: changes}}); err != nil && ctx.Err() == nil {
+			s.h.Log.Warn("can't store a node's status; retrying", "error", err)
+		}
+	}
+}
+
+// Alive returns a function that reports whether a node has reported lately, and answers gossip.
+func (s *Monitor) Alive() func(id string) bool {
+	live, limit := s.cfg.Liveness(), s.cfg.Timers.DownAfter
+	s.h.Read(func(st *state.State) { limit += (ReportPace(st.NodeCount()) - ReportPace(0)) * s.cfg.Timers.Alive })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	seen := maps.Clone(s.lastSeen)
+	return func(id string) bool {
+		// A node whose gossip is blocked still reports. One that has died does neither.
+		silent := time.Since(seen[id])
+		return silent < limit && (live[id] == spec.PeerAlive || silent < limit*2/5)
+	}
+}

@@ -1,0 +1,151 @@
+// Package networks answers the calls about networks.
+package networks
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	encryptionleader "github.com/shoalnet/shoal/internal/feature/encryption/onleader"
+	lanleader "github.com/shoalnet/shoal/internal/feature/lan/onleader"
+	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Networks answers the calls about networks.
+type Networks struct {
+	h          *leader.Host
+	steps      *encryptionleader.Steps
+	hostRoutes func() []netip.Prefix
+}
+
+// New returns Networks. No new subnet overlaps one of hostRoutes.
+func New(h *leader.Host, steps *encryptionleader.Steps, hostRoutes func() []netip.Prefix) *Networks {
+	return &Networks{h, steps, hostRoutes}
+}
+
+// FromRequest returns the network that a request asks for.
+func FromRequest(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, error) {
+	n := spec.Network{ID: id, Name: r.Name, Driver: r.Driver, Labels: r.Labels, MTU: int(r.Mtu), Internal: r.Internal, Options: r.Options, Node: r.Node, Unattachable: r.Unattachable, Created: time.Now().UnixMilli()}
+	n.IPAMOptions, n.ConfigFrom = r.IpamOptions, r.GetConfigFrom()
+	err := spec.ValidatePolicy(r.Policy)
+	if err != nil {
+		return n, leader.Invalid(err)
+	}
+	if r.Policy != spec.PolicyAllow {
+		n.Policy = r.Policy
+	}
+	if n.Subnets, err = api.Prefixes("subnet", r.Subnets); err != nil {
+		return n, leader.Invalid(err)
+	}
+	if n.Gateways, err = api.Addrs("gateway", r.Gateways); err != nil {
+		return n, leader.Invalid(err)
+	}
+	if n.IPRanges, err = api.Prefixes("ip range", r.IpRanges); err != nil {
+		return n, leader.Invalid(err)
+	}
+	if n.Reserved, err = api.ToReserved(r.GetReserved()); err != nil {
+		return n, leader.Invalid(err)
+	}
+	if err := n.ValidateNewMTU(); err != nil {
+		return n, leader.Invalid(err)
+	}
+	if n.Encrypted, _, err = spec.ParseEncrypted(n.Options); err != nil {
+		return n, leader.Invalid(err)
+	}
+	if r.GetConfigOnly() {
+		if n, err = lanleader.ConfigOnly(n); err != nil {
+			return n, leader.Invalid(err)
+		}
+	}
+	return n, nil
+}
+
+// CreateNetwork creates a network.
+func (s *Networks) CreateNetwork(ctx context.Context, req *connect.Request[shoalv1.CreateNetworkRequest]) (*connect.Response[shoalv1.CreateNetworkResponse], error) {
+	n, err := FromRequest(req.Msg, leader.RequestID(req.Msg.Id, req.Header()))
+	if err != nil {
+		return nil, err
+	}
+	cmd := state.Command{CreateNetwork: &state.CreateNetwork{Network: n, HostRoutes: s.hostRoutes()}}
+	cmd.CreateNetwork.IPv6 = req.Msg.GetIpv6()
+	res, err := s.h.CreateOnce(ctx, req.Header(), cmd, s.h.Propose)
+	if err := s.h.UnlessMade(err, func(st *state.State) bool {
+		v, err := st.Network(n.ID)
+		res.Network = &v
+		return err == nil && v.ID == n.ID && v.Name == n.Name
+	}); err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&shoalv1.CreateNetworkResponse{Network: api.Network(*res.Network)}), nil
+}
+
+// ListNetworks returns networks.
+func (s *Networks) ListNetworks(_ context.Context, req *connect.Request[shoalv1.ListNetworksRequest]) (*connect.Response[shoalv1.ListNetworksResponse], error) {
+	resp := &shoalv1.ListNetworksResponse{}
+	err := s.h.Answer(func(st *state.State) error {
+		ns, err := leader.Pick(req.Msg.Refs, st.Networks, st.Network)
+		for _, n := range ns {
+			out := api.Network(n)
+			out.EncryptingWaits = s.steps.Network(st, n)
+			resp.Networks = append(resp.Networks, out)
+		}
+		return err
+	})
+	return connect.NewResponse(resp), err
+}
+
+// RemoveNetwork removes a network, once the tasks that are ending have left it.
+func (s *Networks) RemoveNetwork(ctx context.Context, req *connect.Request[shoalv1.RemoveNetworkRequest]) (*connect.Response[shoalv1.RemoveNetworkResponse], error) {
+	_, err := s.h.ProposeWhenFree(ctx, state.Command{RemoveNetwork: &state.RemoveNetwork{Ref: req.Msg.Ref, Node: req.Msg.GetNode()}})
+	return connect.NewResponse(&shoalv1.RemoveNetworkResponse{}), err
+}
+
+// ConnectNetwork puts a task or a service on a network.
+func (s *Networks) ConnectNetwork(ctx context.Context, req *connect.Request[shoalv1.ConnectNetworkRequest]) (*connect.Response[shoalv1.ConnectNetworkResponse], error) {
+	addrs, err := api.Addrs("address", req.Msg.Addrs)
+	if err != nil {
+		return nil, leader.Invalid(err)
+	}
+	iface := req.Msg.GetIface()
+	if iface == "" {
+		s.h.Read(func(st *state.State) { iface = st.NextAttachedIface(req.Msg.GetTarget()) })
+	}
+	res, err := s.h.ProposeWhenFree(ctx, state.Command{ConnectNetwork: &state.ConnectNetwork{
+		Network: req.Msg.GetNetwork(), Target: req.Msg.GetTarget(), Aliases: req.Msg.GetAliases(), Addrs: addrs,
+		Iface: iface, MAC: req.Msg.GetMac(), Links: req.Msg.GetLinks(), Amend: req.Msg.GetAmend(),
+	}})
+	if err != nil {
+		return nil, err
+	}
+	task, svc := rewired(res)
+	return connect.NewResponse(&shoalv1.ConnectNetworkResponse{Task: task, Service: svc}), nil
+}
+
+// DisconnectNetwork takes a task or a service off a network.
+func (s *Networks) DisconnectNetwork(ctx context.Context, req *connect.Request[shoalv1.DisconnectNetworkRequest]) (*connect.Response[shoalv1.DisconnectNetworkResponse], error) {
+	res, err := s.h.ProposeWhenFree(ctx, state.Command{DisconnectNetwork: &state.DisconnectNetwork{
+		Network: req.Msg.GetNetwork(), Target: req.Msg.GetTarget(),
+	}})
+	if err != nil {
+		return nil, err
+	}
+	task, svc := rewired(res)
+	return connect.NewResponse(&shoalv1.DisconnectNetworkResponse{Task: task, Service: svc}), nil
+}
+
+// rewired is what a connect or disconnect was done to.
+func rewired(r state.Result) (task *shoalv1.Task, svc *shoalv1.Service) {
+	if r.Task != nil {
+		task = api.Task(*r.Task)
+	}
+	if r.Service != nil {
+		svc = api.Service(*r.Service, 0)
+	}
+	return task, svc
+}

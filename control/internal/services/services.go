@@ -1,0 +1,171 @@
+// Package services answers the calls about services and tasks.
+package services
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/faults"
+	"github.com/shoalnet/shoal/control/state"
+	backendsleader "github.com/shoalnet/shoal/internal/feature/backends/onleader"
+	routesleader "github.com/shoalnet/shoal/internal/feature/routes/onleader"
+	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
+	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Services answers the calls about services and tasks.
+type Services struct {
+	h      *leader.Host
+	faults *faults.Board
+	routes *routesleader.Routes
+}
+
+// New returns Services.
+func New(h *leader.Host, f *faults.Board, routes *routesleader.Routes) *Services {
+	return &Services{h, f, routes}
+}
+
+// CreateService creates a service.
+func (s *Services) CreateService(ctx context.Context, req *connect.Request[shoalv1.CreateServiceRequest]) (*connect.Response[shoalv1.CreateServiceResponse], error) {
+	sp, err := s.serviceSpec(req.Msg.Spec)
+	if err != nil {
+		return nil, err
+	}
+	if sp.EndpointMode == "" {
+		sp.EndpointMode = spec.EndpointModeVIP
+	}
+	id := leader.RequestID(req.Msg.Id, req.Header())
+	cmd := state.Command{CreateService: &state.CreateService{ID: id, Spec: sp, Created: time.Now().UnixMilli()}}
+	res, err := s.h.CreateOnce(ctx, req.Header(), cmd, s.h.ProposeWhenFree)
+	if err := s.h.UnlessMade(err, func(st *state.State) bool {
+		v, err := st.Service(id)
+		res.Service = &v
+		return err == nil && v.ID == id && v.Spec.Name == sp.Name
+	}); err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&shoalv1.CreateServiceResponse{Service: api.Service(*res.Service, 0)}), nil
+}
+
+// UpdateService changes a service's spec, scales it, or takes one of its other steps.
+func (s *Services) UpdateService(ctx context.Context, req *connect.Request[shoalv1.UpdateServiceRequest]) (*connect.Response[shoalv1.UpdateServiceResponse], error) {
+	cmd := &state.UpdateService{Ref: req.Msg.Ref, Version: req.Msg.Version}
+	if len(req.Msg.RoutesFrom) > 0 {
+		cmd.RoutesFrom = &req.Msg.RoutesFrom
+	}
+	if cmd.RoutesFrom != nil && req.Msg.Spec == nil {
+		return nil, leader.Invalid(errors.New("taking routes from other services needs a spec that has them"))
+	}
+	if req.Msg.Spec != nil {
+		sp, err := s.serviceSpec(req.Msg.Spec)
+		if err != nil {
+			return nil, err
+		}
+		cmd.Spec = &sp
+	}
+	if req.Msg.Replicas != nil {
+		n := int(*req.Msg.Replicas)
+		cmd.Replicas = &n
+	}
+	if cmd.Rollback = req.Msg.Rollback; cmd.Rollback && (cmd.Spec != nil || cmd.Replicas != nil) {
+		return nil, leader.Invalid(errors.New("rollback of a service can't be combined with a new spec or replicas"))
+	}
+	if cmd.Rebalance = req.Msg.Rebalance; cmd.Rebalance && (cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback) {
+		return nil, leader.Invalid(errors.New("rebalancing a service can't be combined with another change"))
+	}
+	if cmd.Canary = api.ToCanaryRequest(req.Msg.Canary); cmd.Canary != nil && (cmd.Rollback || cmd.Rebalance) {
+		return nil, leader.Invalid(errors.New("a canary can't be combined with a rollback or with rebalancing"))
+	}
+	changes := cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback || cmd.Rebalance || cmd.Canary != nil
+	if cmd.Promote = req.Msg.Promote; cmd.Promote && changes {
+		return nil, leader.Invalid(errors.New("promoting a canary can't be combined with another change"))
+	}
+	if cmd.Rules = req.Msg.GetRules(); cmd.Rules != "" && (changes || cmd.Promote) {
+		return nil, leader.Invalid(errors.New("the choice of a service's rules can't be combined with another change"))
+	}
+	if !changes && !cmd.Promote && cmd.Rules == "" {
+		return nil, leader.Invalid(errors.New("update of a service: neither a spec nor replicas are given"))
+	}
+	if s.h.Level() >= 2 { // managers of before don't know the field
+		cmd.Now = time.Now().UnixMilli()
+	}
+	var before state.Forecast
+	s.h.Read(func(st *state.State) { before = st.Data().Forecast(cmd.Ref) })
+	res, err := s.h.ProposeWhenFree(ctx, state.Command{UpdateService: cmd})
+	if err != nil {
+		return nil, err
+	}
+	out := api.Service(*res.Service, 0)
+	if changes {
+		out.Warnings = append(before.Warnings(res.Service), rights.ScaleWarnings(leader.UserOf(ctx), res.Service)...)
+	}
+	return connect.NewResponse(&shoalv1.UpdateServiceResponse{Service: out}), nil
+}
+
+// ListServices returns services with how far they are.
+func (s *Services) ListServices(ctx context.Context, req *connect.Request[shoalv1.ListServicesRequest]) (*connect.Response[shoalv1.ListServicesResponse], error) {
+	if err := s.h.Reports.Await(ctx, leader.Subjects{Services: req.Msg.Refs}); err != nil {
+		return nil, err
+	}
+	resp := &shoalv1.ListServicesResponse{}
+	err := s.h.Answer(func(st *state.State) error {
+		ss, err := leader.Pick(req.Msg.Refs, st.Services, st.Service)
+		faults := s.faults.ByObject(st)
+		for _, v := range ss {
+			resp.Services = append(resp.Services, s.ServiceInfo(st, v, faults))
+		}
+		return err
+	})
+	return connect.NewResponse(resp), err
+}
+
+// ServiceInfo is a service with how far it is.
+func (s *Services) ServiceInfo(st *state.State, v spec.Service, faults map[string][]*shoalv1.NodeFault) *shoalv1.Service {
+	w := api.Service(v, st.Running(v.ID))
+	w.Desired = int32(st.Desired(v.ID))
+	w.Revision = st.Revision(v.ID)
+	done, total := st.Completed(v.ID)
+	w.Completed, w.ToComplete = int32(done), int32(total)
+	w.Stale, w.Behind, w.Faults = int32(st.Stale(v.ID)), s.h.Reports.Behind(st, v), faults[v.ID]
+	if r := st.CanaryReplicas(v.ID); w.Canary != nil {
+		w.Canary.Desired, w.Canary.Running = int32(r.Desired), int32(r.Running)
+	}
+	if v.Spec.Attaches() {
+		countBackends(st, w)
+	} else if v.Spec.HasBackends() {
+		backendsleader.Count(v, w)
+	}
+	return w
+}
+
+// RemoveService removes a service.
+func (s *Services) RemoveService(ctx context.Context, req *connect.Request[shoalv1.RemoveServiceRequest]) (*connect.Response[shoalv1.RemoveServiceResponse], error) {
+	_, err := s.h.Propose(ctx, state.Command{RemoveService: &state.RemoveService{Ref: req.Msg.Ref}})
+	return connect.NewResponse(&shoalv1.RemoveServiceResponse{}), err
+}
+
+// maxOverlaps is how many containers of older services a service's warnings name.
+const maxOverlaps = 10
+
+// countBackends sets the counts and warnings of a service of attached containers.
+func countBackends(st *state.State, w *shoalv1.Service) {
+	for _, t := range st.Tasks(state.TaskFilter{Service: w.GetId(), All: true}) {
+		w.Desired++
+		// A backend that takes no connections has the reason as its message.
+		if t.Live() && t.Status.State == spec.TaskRunning && t.Status.Listened && t.Status.Message == "" {
+			w.Running++
+		}
+	}
+	overlaps := st.Overlaps(w.GetId())
+	for _, o := range overlaps[:min(len(overlaps), maxOverlaps)] {
+		w.Faults = append(w.Faults, &shoalv1.NodeFault{Node: o.Node,
+			Message: fmt.Sprintf("container %s is a backend of the older service %s, and can't have two on one network: select other labels", o.Task, o.Service)})
+	}
+}

@@ -1,0 +1,57 @@
+package control
+
+import (
+	"cmp"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/shoalnet/shoal/control/state"
+)
+
+// DiskErr is why the managers' log could not be written last; nil when it could.
+func (m *Manager) DiskErr() error {
+	if p := m.store.err.Load(); p != nil {
+		return *p
+	}
+	return nil
+}
+
+// StoreID names what this manager votes from.
+func (m *Manager) StoreID() string { return m.store.id }
+
+// keepMark writes down how far the store is.
+func (m *Manager) keepMark(last mark) mark {
+	keepReserve(m.cfg)
+	k := mark{Node: m.cfg.Node.ID, Store: m.store.id, Term: m.raft.CurrentTerm()}
+	var l raft.Log
+	if i, err := m.store.LastIndex(); err == nil && i > 0 && m.store.GetLog(i, &l) == nil {
+		k.LastTerm, k.LastIndex = l.Term, l.Index
+	}
+	if k.Format = markFormat; k == last {
+		return last
+	}
+	if err := k.save(m.cfg.DataDir); err != nil {
+		m.log.Debug("can't save voter.json; retrying", "error", err)
+		return last
+	}
+	return k
+}
+
+// followSettings gives this manager's Raft the cluster's settings, once there are any.
+func (m *Manager) followSettings() {
+	var set state.Settings
+	m.fsm.read(func(st *state.State) { set = st.Settings() })
+	if set.Updated == 0 {
+		return
+	}
+	now := m.raft.ReloadableConfig()
+	want := now
+	want.SnapshotThreshold = cmp.Or(set.SnapshotEntries, snapshotEntries)
+	want.TrailingLogs = cmp.Or(set.TrailingEntries, raft.DefaultConfig().TrailingLogs)
+	if want == now {
+		return
+	}
+	if err := m.raft.ReloadConfig(want); err != nil {
+		m.log.Warn("can't change Raft's settings", "error", err)
+	}
+}
