@@ -20,9 +20,9 @@
 //     them, and starts and stops them. Stopping it ends all of its goroutines and
 //     leaves tasks and kernel state as they are, which is what a restart of the
 //     agent wants. Leaving also removes both.
-//   - Each part is a package below internal, with its own state and lock. None
-//     sees the member, the Agent or the whole [Config]. docs/ARCHITECTURE.md lists
-//     them, and CONTRIBUTING.md says how to add one.
+//   - Each part is a package below internal, or the onnode of a feature. It has
+//     its own state and lock, and parts.go lists it. None sees the member, the
+//     Agent or the whole [Config].
 //
 // The agent imports interfaces and pure packages only. What touches the kernel
 // is chosen in cmd/shoal and passed in with [Config].

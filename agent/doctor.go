@@ -5,12 +5,9 @@ import (
 	"sync"
 
 	"github.com/shoalnet/shoal/agent/internal/checks"
-	"github.com/shoalnet/shoal/agent/internal/disk"
-	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
-	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/writers"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 )
 
@@ -21,58 +18,6 @@ func machineChecks(cfg Config) []doctor.Check {
 		imagesnode.Check(cfg.Images),
 		checks.Limits,
 		checks.VolumeDisks(cfg.Volumes),
-	}
-}
-
-// checks returns the checks of a node in a cluster, in the order in which users see them.
-func (m *member) checks() []doctor.Check {
-	cfg := m.cfg
-	return []doctor.Check{
-		checks.Membership,
-		checks.Namesakes,
-		m.address.Check,
-		m.mesh.Check,
-		m.renewal.Check,
-		checks.Version,
-		checks.Nodes{Gossip: m.g.Snapshot, Client: m.peer.NodesBy}.Check,
-		checks.Ports,
-		checks.FloatingTraffic,
-		m.paths.CheckFar,
-		checks.Names,
-		checks.Services,
-		checks.Canaries,
-		checks.StableAddresses,
-		checks.Backends,
-		checks.Volumes,
-		writers.Advice{Volumes: cfg.Volumes}.Check,
-		m.images.CheckServices,
-		m.certs.Check,
-		checks.Rules,
-		disk.Faults(m.diskFaults).Check,
-		m.paths.CheckOwn,
-		m.encryption.Check,
-		checks.PlainNames,
-		checks.Subnets(cfg.HostRoutes),
-		m.paths.CheckMTU,
-		m.paths.CheckCards,
-		m.addresses.Check,
-		checks.Resolvers(m.dns.FailedResolvers),
-		m.claims.Check,
-		m.proxy.Check,
-		m.kernel.CheckPlanes,
-		m.groups.Check,
-		m.lans.Check,
-		m.kernel.CheckDrops,
-		m.kernel.CheckConflicts,
-		ownnet.Check(cfg.examiner()),
-		checks.Conntrack(cfg.Tracer),
-		checks.BalancerTable(cfg.VIP),
-		checks.Tasks{Faults: cfg.Runtime.Faults, Down: m.tasks.Down, Unheard: m.reports.Unheard}.Check,
-		checks.Docker(cfg.DockerFindings),
-		checks.Firewall{
-			DropRules: cfg.DropRules, Blocked: cfg.Blocked, Tracer: cfg.Tracer, EncryptionPort: cfg.EncryptionPort,
-			ServesRoutes: m.proxy.Serving,
-		}.Check,
 	}
 }
 
@@ -90,5 +35,5 @@ func (a *Agent) doctor(ctx context.Context, full bool) *shoalv1.DoctorResponse {
 		leader = a.cfg.gate.As(user).Control
 	}
 	n.Cluster = sync.OnceValue(func() *doctor.Cluster { return doctor.AskLeader(ctx, leader, n.Self.NodeID, full) })
-	return doctor.Run(ctx, n, append(list, m.checks()...)...)
+	return doctor.Run(ctx, n, append(list, m.parts.Checks()...)...)
 }

@@ -16,13 +16,13 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
+	"github.com/shoalnet/shoal/agent/internal/partlist"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/renewal"
 	"github.com/shoalnet/shoal/agent/internal/report"
 	"github.com/shoalnet/shoal/agent/internal/requestlog"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/tasknode"
-	"github.com/shoalnet/shoal/agent/internal/usage"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
@@ -53,7 +53,7 @@ import (
 )
 
 // member is the node's life in one cluster. It creates the parts, connects them, and starts and stops them. It has
-// no state of its own and no lock: each part has its own. See CONTRIBUTING.md, "Add a feature to the agent".
+// no state of its own and no lock: each part has its own. See CONTRIBUTING.md, "Where new code goes".
 type member struct {
 	cfg Config
 	log *slog.Logger
@@ -90,7 +90,8 @@ type member struct {
 	finder    *address.Finder
 	mesh      *meshnode.Node
 
-	// start creates these.
+	// start creates these. A part has a field only if another one needs it.
+	parts      partlist.List
 	g          *gossip.Gossip
 	data       *dataplane.Dataplane
 	dns        namesnode.Server
@@ -111,7 +112,6 @@ type member struct {
 	lans       *lannode.Watcher
 	outside    *backendsnode.Watcher
 	requests   *requestlog.Log
-	traffic    *usage.Traffic
 	images     *imagesnode.Keeper
 	mover      *mover.Mover // nil: the node has no volumes
 	plugins    *plugins.Watcher
@@ -189,8 +189,11 @@ func (m *member) start() error {
 	m.buildStorage(id)
 	m.buildRenewal()
 	m.buildAPI()
+	m.parts = m.list()
+	if err := m.parts.Validate(); err != nil {
+		return err
+	}
 	m.requests.Load()
-	m.run(m.requests.Run)
 	m.tasks.Begin(m.ctx, m.taskNode)
 
 	m.wg.Go(func() {
@@ -203,41 +206,11 @@ func (m *member) start() error {
 	m.reports.Begin()
 	m.wg.Go(func() { m.tasks.Run(m.ctx, id.NodeID, m.assigned.Latest) })
 	m.wg.Go(func() { m.data.Run(m.ctx, g) })
-	stream := &assignment.Stream{
-		Node: id.NodeID, Managers: m.client, Latest: m.assigned.Latest, Replaced: m.fwd.Replaced,
-		Answered: m.reports.Answered, Opened: m.reports.Resend, Take: m.assign, Evicted: m.evicted, Log: m.log,
+	for _, loop := range m.parts.Loops() {
+		m.wg.Go(func() { loop(m.ctx) })
 	}
-	m.run(m.mesh.Run)
-	m.run(stream.Run)
-	m.run(m.writers.Run)
-	m.run(m.cache.Run)
-	m.wg.Go(func() { m.reports.Follow(m.ctx, m.applied) })
-	m.wg.Go(func() { m.reports.Run(m.ctx, m.reported()) })
-	m.run(m.renewal.Run)
-	m.wg.Go(func() { m.files.Retry(m.ctx, func() { m.self.Save(); m.cache.Save() }) })
-	m.run(func(ctx context.Context) {
-		m.sweepVolumes() // before the node reports that it runs containers
-		m.images.Run(ctx)
-	})
-	m.run(m.mover.Run)
-	m.run(m.plugins.Run)
-	m.run(m.encryption.Run)
-	m.run(m.keys.Run)
-	m.run(m.certs.Run)
-	m.run(m.paths.Run)
-	m.run(m.address.Run)
-	m.run(m.finder.Run)
-	m.run(m.addresses.Run)
-	m.run(m.claims.Run)
-	m.run(m.claims.Keep)
-	m.run(m.groups.Run)
-	m.run(m.lans.Run)
-	m.run(m.outside.Run)
 	return nil
 }
-
-// run starts a loop that ends with the member.
-func (m *member) run(loop func(context.Context)) { m.wg.Go(func() { loop(m.ctx) }) }
 
 // stop ends every goroutine of the member, and leaves tasks and kernel state.
 func (m *member) stop() {

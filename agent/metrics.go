@@ -1,33 +1,11 @@
 package agent
 
-import (
-	"github.com/shoalnet/shoal/agent/internal/disk"
-	"github.com/shoalnet/shoal/internal/node/metrics"
-)
+import "github.com/shoalnet/shoal/internal/node/metrics"
 
 var (
 	descNodeInfo = metrics.Desc("node_info", "Always 1; the labels say which node this is.", "cluster", "id", "node", "role", "data_path")
 	descMember   = metrics.Desc("node_in_cluster", "1: the node is in a cluster, and its agent has started.")
 )
-
-// collectors returns the collectors of a node in a cluster. Their counters start from 0 in each cluster.
-func (m *member) collectors() []metrics.Collector {
-	return []metrics.Collector{
-		metrics.From(m.g.Collector().Collect),
-		metrics.From(m.dns.Collect),
-		m.manager.Collect,
-		m.traffic.Collect,
-		m.proxy.Collect,
-		m.kernel.Collect,
-		m.kernel.DropsCollector(m.ctx),
-		metrics.Peer(m.peer.Stats),
-		m.renewal.Collect,
-		m.claims.Collect,
-		m.addresses.Collect,
-		m.mesh.Collect,
-		disk.Faults(m.diskFaults).Collect,
-	}
-}
 
 // collect sends the node's metrics for one scrape.
 func (a *Agent) collect(out metrics.Sink) {
@@ -38,7 +16,7 @@ func (a *Agent) collect(out metrics.Sink) {
 	}
 	id := m.self.Get()
 	out.Gauge(descNodeInfo, 1, id.Cluster.ID, id.NodeID, id.Name, id.Role, a.cfg.VIP.Name())
-	for _, collect := range m.collectors() {
+	for _, collect := range m.parts.Collectors() {
 		collect(out)
 	}
 }

@@ -18,8 +18,8 @@ const (
 	doctorOnce = 8 // images that are read at the same time
 )
 
-// CheckServices reports needed images that are about to leave the cluster, and volumes that an image's VOLUME covers.
-func (k *Keeper) CheckServices(ctx context.Context, n *doctor.Node, r *doctor.Report) {
+// Check reports needed images that are about to leave the cluster, and volumes that an image's VOLUME covers.
+func (k *Keeper) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 	c := n.Cluster()
 	if !c.HasAll || len(c.Services) == 0 {
 		return

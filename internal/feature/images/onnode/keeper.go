@@ -30,6 +30,7 @@ type Config struct {
 	Solo     func() bool                                 // reports whether the node is on its own, and so has no services
 	Dial     func(node string) shoalv1connect.NodeClient // returns a client of another node, by its ID
 	Changed  func()                                      // is called when the managers should get a report
+	Before   func()                                      // is called before the node first reports that it runs containers; it may be nil
 	Log      *slog.Logger
 }
 
@@ -69,6 +70,9 @@ func (k *Keeper) state() (ok bool, why string) {
 // Run follows the node's images, and removes unused ones, until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
 	context.AfterFunc(ctx, func() { k.ended.Store(true) })
+	if k.cfg.Before != nil {
+		k.cfg.Before()
+	}
 	if s, ok := k.cfg.Store.(runtime.SharedImages); ok {
 		s.UseNodes(k)
 		defer s.UseNodes(nil)
