@@ -80,11 +80,6 @@ func (p *planner) worse(n *node, old *task) bool {
 	return is > was || is == doubtful && was == doubtful && !p.s.leaves(old)
 }
 
-// barred reports whether a node must not get the task at hand, because it is cut off.
-func (p *planner) barred(sv *servicePlan, i int) bool {
-	return sv != nil && (p.worse(p.nodes[i], sv.replaces) || sv.onlyReachable && p.isolationOf(p.nodes[i], sv.nets) > reachable)
-}
-
 // runningIn returns the oldest task of a slot that runs and is meant to, or nil.
 func runningIn(v *service, slot int) *task {
 	for _, t := range v.slot(slot) {

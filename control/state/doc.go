@@ -51,8 +51,8 @@
 //
 // Which slots there are is the mode's (mode.go): as many as replicas, or one for each
 // node, numbered as the node is. A job's (job.go) are run to their end, once for each
-// template. Where a task goes is place.go's, for all of them, and what marks tasks to be
-// moved is rebalance.go, with evenout.go.
+// template. Which nodes may take a task is the list in filters.go, for all of them, and
+// place.go chooses among these. What marks tasks to be moved is rebalance.go, with evenout.go.
 //
 // Tried and dropped: delays that the node waits out (clock skew turns 100 ms
 // into minutes), moving tasks to nodes that join by itself (Swarm does not either: it

@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"sort"
 )
@@ -60,28 +59,6 @@ func (p *planner) surplus(sv *servicePlan, at [][]*task) (moved []*task) {
 // couldTake reports whether a node takes a replica in the place of one that it has.
 func (p *planner) couldTake(sv *servicePlan, i int) bool {
 	return assignable(p.nodes[i]) && (sv.fits == nil || sv.fits[i])
-}
-
-// roomOn returns how many more replicas a node takes.
-func (p *planner) roomOn(sv *servicePlan, i int) int {
-	if !p.takes(sv, i) {
-		return 0
-	}
-	room := int64(math.MaxInt32)
-	if len(sv.ports) > 0 {
-		room = 1
-	}
-	if sv.here != nil {
-		room = min(room, int64(sv.v.Spec.MaxPerNode-sv.here[i]))
-	}
-	n, need := p.nodes[i], reservationOf(sv.v.Spec.Task.Resources)
-	if n.NanoCPUs > 0 && need.nanoCPUs > 0 {
-		room = min(room, (n.NanoCPUs-p.reserved[i].nanoCPUs)/need.nanoCPUs)
-	}
-	if n.Memory > 0 && need.memory > 0 {
-		room = min(room, (n.Memory-p.reserved[i].memory)/need.memory)
-	}
-	return int(room)
 }
 
 // branchOf sorts nodes into their groups, the outermost preference first.

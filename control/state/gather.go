@@ -25,7 +25,7 @@ func (p *planner) hosting(w *network) []bool {
 
 // gatherOn returns hosting for each network of a service, or nil if tasks are only spread.
 func (p *planner) gatherOn(sv *servicePlan) (out [][]bool) {
-	if p.hosts == nil || sv == nil || sv.v == nil {
+	if p.hosts == nil || sv.v == nil {
 		return nil
 	}
 	for _, a := range sv.v.Spec.Networks {

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/go-units"
-
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
@@ -18,9 +16,6 @@ import (
 func (p *planner) nowhere(sv *servicePlan) spec.Cause {
 	if len(p.nodes) == 0 {
 		return withChoices("the cluster has no nodes", nil)
-	}
-	if sv == nil {
-		sv = &servicePlan{home: anywhere}
 	}
 	if sv.unmet == "" {
 		return p.allRefuse(sv)
@@ -116,156 +111,4 @@ func (sv *servicePlan) mend(r rule) string {
 		return "add such a node, or run " + advice.RemoveConstraint.For(r.name, sv.v.Spec.Name)
 	}
 	return "add such a node"
-}
-
-// obstacle is why a node that meets the rules takes no task.
-type obstacle int
-
-const (
-	isDown obstacle = iota
-	isUnheard
-	isDrained
-	isPaused
-	isCutOff
-	hasPortTaken
-	hasMaximum
-	lacksCPU
-	lacksMemory
-	obstacles // their number
-)
-
-// obstaclesOf returns what keeps a task of the service from a node.
-func (p *planner) obstaclesOf(sv *servicePlan, i int) []obstacle {
-	switch n := p.nodes[i]; {
-	case n.Status == spec.NodeDown && p.short(sv, i): // starting it wouldn't help
-		return p.lacking(sv, i)
-	case n.Status == spec.NodeDown:
-		return []obstacle{isDown}
-	case n.Status != spec.NodeReady:
-		return []obstacle{isUnheard}
-	case n.Availability == spec.AvailabilityDrain:
-		return []obstacle{isDrained}
-	case n.Availability != spec.AvailabilityActive:
-		return []obstacle{isPaused}
-	case p.barred(sv, i):
-		return []obstacle{isCutOff}
-	case p.portTaken(sv, i) != "":
-		return []obstacle{hasPortTaken}
-	case p.enough(sv, i):
-		return []obstacle{hasMaximum}
-	case !p.short(sv, i):
-		return nil
-	}
-	return p.lacking(sv, i)
-}
-
-// lacking returns the resources of which a node has less free than a task of the service reserves.
-func (p *planner) lacking(sv *servicePlan, i int) (out []obstacle) {
-	need, free := reservationOf(sv.v.Spec.Task.Resources), p.free(sv, i)
-	if need.nanoCPUs > free.nanoCPUs {
-		out = append(out, lacksCPU)
-	}
-	if need.memory > free.memory {
-		out = append(out, lacksMemory)
-	}
-	return out
-}
-
-// allRefuse says what keeps a task from each of the nodes that meet the rules.
-func (p *planner) allRefuse(sv *servicePlan) spec.Cause {
-	var nodes [obstacles][]int
-	var excluded []*node
-	for i, n := range p.nodes {
-		switch {
-		case p.elsewhere(sv, i):
-		case sv.fits != nil && !sv.fits[i]:
-			excluded = append(excluded, n)
-		default:
-			for _, o := range p.obstaclesOf(sv, i) {
-				nodes[o] = append(nodes[o], i)
-			}
-		}
-	}
-	var causes, choices []string
-	for o, at := range nodes {
-		if at != nil {
-			cause, choice := p.describe(sv, obstacle(o), at)
-			causes, choices = append(causes, cause), append(choices, choice)
-		}
-	}
-	if causes == nil {
-		return withChoices("no node fits at the moment", nil)
-	}
-	if rules := excluding(sv.rules, excluded); len(rules) > 0 {
-		causes = append(causes, "no other node "+meets(rules...))
-	}
-	return withChoices("no node fits: "+strings.Join(causes, "; "), choices)
-}
-
-// describe says that some nodes have an obstacle, and how to remove it.
-func (p *planner) describe(sv *servicePlan, o obstacle, at []int) (cause, choice string) {
-	names := make([]string, len(at))
-	for k, i := range at {
-		names[k] = p.nodes[i].Name
-	}
-	slices.Sort(names)
-	who, one := spec.FormatNames(names), names[0]
-	is, has := who+" is ", who+" has "
-	if len(names) > 1 {
-		is, has, one = who+" are ", who+" have ", "NODE"
-	}
-	activate := "run " + advice.ActivateNode.For(one)
-	switch o {
-	case isDown:
-		return is + "down", "start " + who
-	case isUnheard:
-		return has + "not reported yet", "check the agent on " + who
-	case isDrained:
-		return is + "drained", activate
-	case isPaused:
-		return is + "paused", activate
-	case isCutOff:
-		first := p.nodes[at[0]]
-		if len(at) == 1 {
-			return who + " " + cutOffText(first), "run 'shoal doctor' on " + who
-		}
-		return is + "cut off from other nodes", "run 'shoal doctor' on " + first.Name
-	case hasPortTaken:
-		return has + "the published port taken", "publish another port, or add a node"
-	}
-	service := sv.v.Spec.Name // only services have the other obstacles
-	switch o {
-	case hasMaximum:
-		return fmt.Sprintf("%sthe maximum of replicas (%d)", has, sv.v.Spec.MaxPerNode),
-			"add a node, or allow more with " + advice.AllowMore.For(service)
-	case lacksCPU:
-		return has + p.tooLittle(sv, o, at...), "add a node, or reserve less with " + advice.ReserveLessCPU.For(service)
-	}
-	return has + p.tooLittle(sv, o, at...), "add a node, or reserve less with " + advice.ReserveLessMemory.For(service)
-}
-
-// tooLittle says how much CPU or memory a task asks for, and the most that one of the nodes has free.
-func (p *planner) tooLittle(sv *servicePlan, o obstacle, at ...int) string {
-	var most reservation
-	for _, i := range at {
-		free := p.free(sv, i)
-		most = reservation{max(most.nanoCPUs, free.nanoCPUs), max(most.memory, free.memory)}
-	}
-	need, bound := reservationOf(sv.v.Spec.Task.Resources), ""
-	if len(at) > 1 {
-		bound = "at most "
-	}
-	if o == lacksCPU {
-		return fmt.Sprintf("too little unreserved CPU (%s asked, %s%s free)", spec.FormatCPUs(need.nanoCPUs), bound, spec.FormatCPUs(most.nanoCPUs))
-	}
-	return fmt.Sprintf("too little unreserved memory (%s asked, %s%s free)", units.BytesSize(float64(need.memory)), bound, units.BytesSize(float64(most.memory)))
-}
-
-// shortage says what a node lacks for which [planner.short] is true.
-func (p *planner) shortage(sv *servicePlan, i int) string {
-	var parts []string
-	for _, o := range p.lacking(sv, i) {
-		parts = append(parts, p.tooLittle(sv, o, i))
-	}
-	return strings.Join(parts, " and ")
 }

@@ -206,7 +206,7 @@ func crowd(g, counts []int) []int {
 	return sizes
 }
 
-// pick chooses a node for one more task: the least cut off, fewest tasks of the service (nil: none) in
+// pick chooses a node for one more task, of those that pass the filters: the least cut off, fewest tasks of the service in
 // its groups, fewest on itself, then the lowest load, then the lowest ID. Without one it
 // returns -1 and why.
 func (p *planner) pick(sv *servicePlan) (int, spec.Cause) {
@@ -214,23 +214,18 @@ func (p *planner) pick(sv *servicePlan) (int, spec.Cause) {
 	best := -1
 	var key, bestKey []int
 	networks := p.gatherOn(sv)
-	var in crowds
-	if sv != nil {
-		in = sv.crowds(sv.counts)
-	}
+	in := sv.crowds(sv.counts)
+	set := filtersOf(sv)
 	for i := range p.nodes {
-		if !p.takes(sv, i) {
+		if !set.pass(candidate{p, sv, i}) {
 			continue
 		}
-		key = key[:0]
-		if sv != nil {
-			failing := 0
-			if sv.fails[i] >= failMost {
-				failing = 1
-			}
-			key = append(in.of(append(key, int(p.isolationOf(p.nodes[i], sv.nets)), failing), i), sv.counts[i])
+		failing := 0
+		if sv.fails[i] >= failMost {
+			failing = 1
 		}
-		key = append(key, p.load(networks, i))
+		key = in.of(append(key[:0], int(p.isolationOf(p.nodes[i], sv.nets)), failing), i)
+		key = append(key, sv.counts[i], p.load(networks, i))
 		if best < 0 || slices.Compare(key, bestKey) < 0 {
 			best, bestKey = i, slices.Clone(key)
 		}
@@ -239,54 +234,6 @@ func (p *planner) pick(sv *servicePlan) (int, spec.Cause) {
 		return best, spec.Cause{}
 	}
 	return -1, p.nowhere(sv)
-}
-
-// takes tells whether one more task of a service may go to a node; with nil, any task.
-func (p *planner) takes(sv *servicePlan, i int) bool {
-	if p.open == nil {
-		p.open = make([]bool, len(p.nodes))
-		for j, n := range p.nodes {
-			p.open[j] = assignable(n)
-		}
-	}
-	open := p.open[i]
-	if sv != nil && sv.only != nil {
-		open = sv.only(i)
-	}
-	return open && (sv == nil || sv.fits == nil || sv.fits[i]) && !p.elsewhere(sv, i) && !p.barred(sv, i) &&
-		p.portTaken(sv, i) == "" && !p.enough(sv, i) && !p.short(sv, i)
-}
-
-// elsewhere tells whether the slot at hand belongs to another node.
-func (p *planner) elsewhere(sv *servicePlan, i int) bool {
-	return sv != nil && sv.home != anywhere && sv.home != i
-}
-
-// enough tells whether a node has as many tasks of the service as it may.
-func (p *planner) enough(sv *servicePlan, i int) bool {
-	if sv == nil || sv.here == nil {
-		return false
-	}
-	n := sv.here[i]
-	if sv.without != nil && sv.without.Node == p.nodes[i].ID && sv.without.Live() {
-		n--
-	}
-	return n >= sv.v.Spec.MaxPerNode
-}
-
-// short tells whether a node has less CPU or memory left, of what it has and has not
-// promised to others, than a task of the service is promised. A node that does not say
-// what it has is taken to have enough.
-func (p *planner) short(sv *servicePlan, i int) bool {
-	if sv == nil || sv.v == nil {
-		return false
-	}
-	need := reservationOf(sv.v.Spec.Task.Resources)
-	if need == (reservation{}) {
-		return false
-	}
-	free := p.free(sv, i)
-	return need.nanoCPUs > free.nanoCPUs || need.memory > free.memory
 }
 
 // free returns what a node has not promised to tasks. It is negative if the node has become smaller.
@@ -315,23 +262,6 @@ func (p *planner) free(sv *servicePlan, i int) reservation {
 		free.memory = n.Memory - r.memory
 	}
 	return free
-}
-
-// portTaken names who has a port, on the node of an index, that a task of the
-// service needs there; "" when nobody has.
-func (p *planner) portTaken(sv *servicePlan, i int) string {
-	if sv == nil {
-		return ""
-	}
-	for _, port := range sv.ports {
-		if slices.ContainsFunc(p.claimed[i], port.Clashes) {
-			return "a task that is being placed"
-		}
-		if owner := p.nodes[i].portHolder(p.s, port, sv.without); owner != "" {
-			return owner
-		}
-	}
-	return ""
 }
 
 // standalone is what pick needs to know of a task on its own.

@@ -21,8 +21,7 @@ type planner struct {
 	next     int64
 	nodes    []*node // by ID
 	idx      map[string]int
-	total    []int  // tasks by node; made when first needed
-	open     []bool // by node: it takes tasks; made when first needed
+	total    []int // tasks by node; made when first needed
 	lost     map[*task]bool
 	room     map[string]*room // by network; made when first needed
 	reserved []reservation    // by node; made when first needed

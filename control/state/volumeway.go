@@ -100,35 +100,6 @@ func (p *planner) restoreTarget(sv *servicePlan, bound []data) string {
 	return p.nodes[best].Name
 }
 
-// refusal says why a node doesn't take a task of the service, as the end of "node2, which …".
-func (p *planner) refusal(sv *servicePlan, n *node) string {
-	if why := unavailable(n); why != "" && (n == nil || n.Status != spec.NodeReady) {
-		return why
-	}
-	for _, r := range sv.rules {
-		switch {
-		case r.fits(n.Node):
-		case slices.Contains(sv.v.Spec.Constraints, r.name):
-			return "doesn't meet constraint " + r.name
-		default:
-			return "lacks " + r.name
-		}
-	}
-	i := p.idx[n.ID]
-	switch holder := p.portTaken(sv, i); {
-	case holder != "":
-		return "has a port of the service published by " + holder
-	case p.enough(sv, i):
-		return "has the maximum of replicas"
-	case p.short(sv, i):
-		return "has " + p.shortage(sv, i)
-	}
-	if why := unavailable(n); why != "" {
-		return why
-	}
-	return "is busy with a move of one of the volumes"
-}
-
 // unavailable says why a node takes no new tasks, as the end of "node2 …"; "" if it does.
 func unavailable(n *node) string {
 	switch {
