@@ -9,11 +9,12 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 // levelUserAttach is the feature level that has attached containers, but no calls for them.
-const levelUserAttach = 6
+const levelUserAttach = levels.Owners
 
 var errAttachLevel = errors.New("this needs all managers at feature level 7: upgrade Shoal there")
 

@@ -10,11 +10,12 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // VersionsLevel is the feature level from which secrets and configs can get new versions.
-const VersionsLevel = 8
+const VersionsLevel = levels.Versions
 
 // Blobs returns the current versions of all secrets or configs, or those that refs name. Their
 // data may be missing.

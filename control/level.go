@@ -16,8 +16,8 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// levels raises the cluster's feature level, and keeps out of the log what needs a higher one.
-type levels struct {
+// levelKeeper raises the cluster's feature level, and keeps out of the log what needs a higher one.
+type levelKeeper struct {
 	h    *leader.Host
 	wake chan<- struct{} // has raise called
 
@@ -28,17 +28,17 @@ type levels struct {
 var _ interface {
 	leader.Beginner
 	leader.Hearer
-} = (*levels)(nil)
+} = (*levelKeeper)(nil)
 
 // Begin forgets the nodes' levels.
-func (l *levels) Begin(uint64) {
+func (l *levelKeeper) Begin(uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.of = map[string]int{}
 }
 
 // Hear notes the feature level of a node's build.
-func (l *levels) Hear(n spec.Node, r *shoalv1.ReportRequest) {
+func (l *levelKeeper) Hear(n spec.Node, r *shoalv1.ReportRequest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if level := int(r.GetLevel()); l.of[n.ID] != level {
@@ -49,7 +49,7 @@ func (l *levels) Hear(n spec.Node, r *shoalv1.ReportRequest) {
 
 // heard is what nodes have said of their level to this leader. From level 1 on it is
 // in the log, too, and what is there counts.
-func (l *levels) heard(level int) map[string]int {
+func (l *levelKeeper) heard(level int) map[string]int {
 	if level > 0 {
 		return nil
 	}
@@ -59,7 +59,7 @@ func (l *levels) heard(level int) map[string]int {
 }
 
 // raise raises the cluster's level to the lowest of its managers.
-func (l *levels) raise(ctx context.Context) {
+func (l *levelKeeper) raise(ctx context.Context) {
 	var level, to int
 	l.h.Read(func(s *state.State) {
 		if _, ok := s.Cluster(); !ok {
@@ -83,7 +83,7 @@ func (l *levels) raise(ctx context.Context) {
 
 // allowed refuses a command that needs more of the managers than all of them have. It
 // returns the level that the command is to be judged by.
-func (l *levels) allowed(c state.Command) (int, error) {
+func (l *levelKeeper) allowed(c state.Command) (int, error) {
 	switch {
 	case c.InitCluster != nil:
 		return max(c.InitCluster.Level, 1), nil

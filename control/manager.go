@@ -39,7 +39,7 @@ type Manager struct {
 	parts   leader.Parts
 	service *service
 	voting  *voting
-	levels  *levels
+	levels  *levelKeeper
 
 	mu         sync.Mutex
 	leadership context.Context // of the current term as leader; nil: not leader, or not ready

@@ -73,7 +73,7 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 		Self: cfg.Node.ID, LargeAbove: tuning.LargeAbove, Liveness: cfg.Liveness, Present: cfg.Present,
 		Timers: liveness.Timers{DownAfter: tuning.DownAfter, DownRegardless: tuning.DownRegardless, Alive: tuning.Alive},
 	}))
-	m.levels = add(m, &levels{h: h, wake: wakeVoters})
+	m.levels = add(m, &levelKeeper{h: h, wake: wakeVoters})
 	m.voting = add(m, &voting{
 		h: h, self: cfg.Node, raft: m.raft, followers: &m.trans.followers, levels: m.levels, confirm: m.confirm, wake: wakeVoters,
 	})

@@ -13,6 +13,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -23,7 +24,7 @@ type voting struct {
 	self      spec.Node
 	raft      *raft.Raft
 	followers *followers
-	levels    *levels
+	levels    *levelKeeper
 	confirm   func(term uint64) bool
 	wake      chan struct{} // size 1
 
@@ -59,7 +60,7 @@ const votersInterval = time.Second
 
 // learnersLevel is the feature level from which on a new manager gets the log before it
 // has a vote (raft's non-voter). An older leader would leave it without one.
-const learnersLevel = 5
+const learnersLevel = levels.Learners
 
 // Lead makes the voters of raft those nodes that are managers: a node's
 // role is what the state says, and raft follows. A new one gets the log first: counted

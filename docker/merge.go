@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -66,7 +67,7 @@ func UpdateServiceSpec(s spec.ServiceSpec, posted swarm.ServiceSpec) (spec.Servi
 }
 
 // PostedLevel is the feature level from which on the managers keep what Posted returns.
-const PostedLevel = 5
+const PostedLevel = levels.Posted
 
 // Posted is what [spec.ServiceSpec] keeps of a spec that a Docker client posted.
 func Posted(s swarm.ServiceSpec) string {

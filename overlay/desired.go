@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
@@ -299,12 +300,12 @@ func handover(b spec.Sandbox) Handover {
 
 // levelStatelessDNS is the cluster's feature level from which on DNS queries are redirected without
 // NAT. An agent from before would lose the answers to the queries that waited for it.
-const levelStatelessDNS = 7
+const levelStatelessDNS = levels.StatelessDNS
 
 // levelSubnet6 is the cluster's feature level from which on a task's IPv6 address has the
 // length of its subnet. The kernel can't change that in place, so an agent from before
 // would take the address away from a running task, for a moment.
-const levelSubnet6 = 5
+const levelSubnet6 = levels.Subnet6
 
 // taskAddr is an address inside of a task. It has the length of its subnet, because
 // programs tell by that who their neighbours are (dnsmasq's --local-service, PostgreSQL's

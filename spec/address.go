@@ -10,10 +10,12 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // LevelAddresses is the feature level of nodes that know floating addresses.
-const LevelAddresses = 11
+const LevelAddresses = levels.Addresses
 
 // The ways in which a floating address is made known to the network around the cluster.
 const (

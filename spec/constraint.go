@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // Constraint is one parsed placement constraint.
@@ -69,7 +71,7 @@ func constraintLevel(s string) int {
 		k = strings.TrimSpace(s[:i])
 	}
 	if k == "node.ip" || k != constraintKey(k) && k != "node.hostname" {
-		return 5
+		return levels.Swarm
 	}
 	return 0
 }

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // LevelMesh is the feature level of the mesh.
-const LevelMesh = 20
+const LevelMesh = levels.Mesh
 
 // MaxMeshEndpoints is how many addresses a node of the mesh can announce.
 const MaxMeshEndpoints = 8

@@ -3,10 +3,12 @@ package spec
 import (
 	"fmt"
 	"strconv"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // LevelMulticast is the feature level from which networks can carry multicast and broadcast.
-const LevelMulticast = 18
+const LevelMulticast = levels.Multicast
 
 // Keys of Network.Options.
 const (

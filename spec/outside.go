@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // LevelBackends is the feature level that brings [ServiceSpec.Backends].
-const LevelBackends = 19
+const LevelBackends = levels.Backends
 
 // Limits of backends outside of the cluster.
 const (

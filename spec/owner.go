@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // Kinds of owners.
@@ -16,9 +18,6 @@ const (
 	OwnerCNI    = "cni"    // a container whose runtime calls the CNI plugin, such as podman
 	OwnerDocker = "docker" // a container of Docker Engine. Its namespace may appear after its attachment
 )
-
-// levelDocker is the feature level of the first builds that know OwnerDocker.
-const levelDocker = 7
 
 // Owner is who has the network namespace that is attached to networks, if that isn't Shoal.
 //
@@ -53,7 +52,7 @@ func (o Owner) String() string {
 // NeedsLevel is the feature level that the kind needs, see [TaskSpec.NeedsLevel].
 func (o Owner) NeedsLevel() (level int, what string) {
 	if o.Kind == OwnerDocker {
-		return levelDocker, "kind " + OwnerDocker
+		return levels.Attach, "kind " + OwnerDocker
 	}
 	return 0, ""
 }

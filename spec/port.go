@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // Modes of a published port, the first two in Docker's words.
@@ -96,7 +98,7 @@ func (p Port) Validate() error {
 func PortsNeedLevel(ports []Port) (level int, what string) {
 	for _, p := range ports {
 		if p.Addr.Is6() {
-			return 6, "published port at " + p.Addr.String()
+			return levels.Policy, "published port at " + p.Addr.String()
 		}
 	}
 	return 0, ""

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // LevelRoutes is the feature level of routes.
-const LevelRoutes = 11
+const LevelRoutes = levels.Routes
 
 // maxProxyConstraints is more than anybody needs to choose nodes.
 const maxProxyConstraints = 64

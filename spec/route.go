@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/net/idna"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
 )
 
@@ -24,7 +25,7 @@ const (
 )
 
 // LevelRouteOptions is the feature level of the options of routes.
-const LevelRouteOptions = 17
+const LevelRouteOptions = levels.RouteOptions
 
 // ChallengeDNS has the CA validate a host by a DNS record.
 const ChallengeDNS = "dns"

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // LevelStableAddresses is the feature level that brings [ServiceSpec.StableAddresses].
-const LevelStableAddresses = 18
+const LevelStableAddresses = levels.StableAddresses
 
 // Values of [ServiceSpec.StableAddresses].
 const (

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"text/template"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // TemplateContext is what a service's environment, host name and mounts may name in double
@@ -87,7 +89,7 @@ func (m Mount) example() Mount {
 // value needs it. What its fields need, their tags say.
 func (s ServiceSpec) NeedsLevel() (level int, what string) {
 	if s.swarmTemplates() {
-		return 8, "a template with join, or with .Task.Slot as text"
+		return levels.Deploy, "a template with join, or with .Task.Slot as text"
 	}
 	if level, what := s.Task.NeedsLevel(); level > 0 {
 		return level, "task." + what
@@ -97,17 +99,17 @@ func (s ServiceSpec) NeedsLevel() (level int, what string) {
 	}
 	for _, m := range s.Task.Mounts {
 		if m.Type == MountVolume && strings.Contains(m.Source, "{{") {
-			return 5, "a template in the name of a volume"
+			return levels.Swarm, "a template in the name of a volume"
 		}
 	}
 	if strings.Contains(s.Task.Hostname, "{{") {
 		if t, err := s.sample(); err == nil && strings.Contains(t.Hostname, "_") {
-			return 5, "task.hostname: an underscore in " + t.Hostname
+			return levels.Swarm, "task.hostname: an underscore in " + t.Hostname
 		}
 	}
 	for _, c := range s.Constraints {
 		if constraintLevel(c) == 5 {
-			return 5, "constraint " + c
+			return levels.Swarm, "constraint " + c
 		}
 	}
 	return 0, ""
@@ -117,18 +119,18 @@ func (s ServiceSpec) NeedsLevel() (level int, what string) {
 func (t TaskSpec) NeedsLevel() (level int, what string) {
 	for _, e := range t.Env {
 		if !strings.Contains(e, "=") {
-			return 5, "env: " + e + " without a value"
+			return levels.Swarm, "env: " + e + " without a value"
 		}
 	}
 	if t.Image != "" && t.Health != nil && t.Health.timingsOnly() {
-		return 5, "health: timings for the image's check"
+		return levels.Swarm, "health: timings for the image's check"
 	}
 	if strings.Contains(t.Hostname, "_") && !strings.Contains(t.Hostname, "{{") {
-		return 5, "hostname: an underscore"
+		return levels.Swarm, "hostname: an underscore"
 	}
 	for _, h := range t.ExtraHosts {
 		if name, _, err := ParseExtraHost(h); err == nil && strings.Contains(name, "_") {
-			return 5, "extra_hosts: an underscore in " + name
+			return levels.Swarm, "extra_hosts: an underscore in " + name
 		}
 	}
 	return 0, ""

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // LevelUsers is the feature level that has users, the audit log and read-only APIs.
-const LevelUsers = 12
+const LevelUsers = levels.Users
 
 // Roles of users. Each may do what those before it may.
 const (

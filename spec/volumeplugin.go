@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // LevelContainers is the feature level from which containers keep what was posted and have Docker's life cycle, and
 // from which there are volume plugins and log drivers.
-const LevelContainers = 10
+const LevelContainers = levels.Containers
 
 // Limits of volume plugins.
 const (

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // LevelSingleWriter is the feature level that brings [TaskSpec.SingleWriter].
-const LevelSingleWriter = 14
+const LevelSingleWriter = levels.SingleWriter
 
 // Values of [TaskSpec.WriterLease].
 const (

@@ -8,10 +8,11 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // Versions below strictLevel ignored some lines that are errors now. A stack that they have created gets warnings.
-const strictLevel = 14
+const strictLevel = levels.Strict
 
 // ofEarlierVersion reports whether a service belongs to a stack, and keeps the rules of such a version.
 func ofEarlierVersion(s *shoalv1.Service, stack string, level int) bool {

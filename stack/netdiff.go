@@ -9,6 +9,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -109,7 +110,7 @@ func multicastText(n spec.Network) string {
 func isIPv6(subnet string) bool { return strings.Contains(subnet, ":") }
 
 // unattachableLevel is the feature level from which a network can be closed to the containers of workers.
-const unattachableLevel = 7
+const unattachableLevel = levels.Attach
 
 // networkRequest returns the request that creates a network. As in Docker, a bridge is on this node. An imported
 // network is attachable only if it was on the swarm.

@@ -5,14 +5,12 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // A service with selectors (spec.ServiceSpec.Attach) has attached containers as backends. They
 // stay single tasks, which the scheduler ignores. Their attachments name the service.
-
-// levelAttach is the feature level of such services, and of attaching on workers.
-const levelAttach = 7
 
 // selectors returns the services that have selectors, oldest first.
 func (s *State) selectors() []*service {
@@ -29,7 +27,7 @@ func (s *State) selectors() []*service {
 // selects reports whether a container on a node meets a service's selectors and constraints.
 func (s *State) selects(sp spec.ServiceSpec, node string, t spec.TaskSpec) bool {
 	n := s.nodes[node]
-	if n == nil || n.Level < levelAttach || !t.Owner.Foreign() || !sp.Selects(t.Labels) {
+	if n == nil || n.Level < levels.Attach || !t.Owner.Foreign() || !sp.Selects(t.Labels) {
 		return false
 	}
 	return !slices.ContainsFunc(sp.Constraints, func(text string) bool {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -13,7 +14,7 @@ import (
 
 // LevelData is the feature level of that budget, and from which the managers follow lost data, readers and the copies
 // that scaling adds.
-const LevelData = 14
+const LevelData = levels.Data
 
 // outage is a replica that takes no connections, or is about to be stopped.
 type outage struct {

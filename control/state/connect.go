@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -26,7 +27,7 @@ func (s *State) attach(t *task, a spec.NetworkAttachment, u *undo) (spec.Attachm
 	if err != nil {
 		return out, err
 	}
-	out.Addrs, out.Fixed = addrs, s.rules >= 3 && t.Service == "" && len(a.Addrs) > 0
+	out.Addrs, out.Fixed = addrs, s.rules >= levels.Starts && t.Service == "" && len(a.Addrs) > 0
 	return out, nil
 }
 
@@ -266,8 +267,8 @@ func (s *State) onNode(what string, n *node, nets []spec.NetworkAttachment) erro
 		if w.Driver == spec.DriverBridge && w.Node != n.ID {
 			return failf(ErrInvalid, "task %s: network %s is a bridge on node %s, so it can't be used on node %s", what, w.Name, s.nodeName(w.Node), n.Name)
 		}
-		if _, numbered := spec.IfaceNumber(a.Iface); a.Iface != "" && !numbered && min(n.Level, s.rules) < levelAttach {
-			return failf(ErrLevel, "task %s: interface %s needs node %s and all managers at feature level %d: upgrade Shoal there, or use eth0 to eth%d", what, a.Iface, n.Name, levelAttach, spec.MaxIface)
+		if _, numbered := spec.IfaceNumber(a.Iface); a.Iface != "" && !numbered && min(n.Level, s.rules) < levels.Attach {
+			return failf(ErrLevel, "task %s: interface %s needs node %s and all managers at feature level %d: upgrade Shoal there, or use eth0 to eth%d", what, a.Iface, n.Name, levels.Attach, spec.MaxIface)
 		}
 		if w.Converted && n.Level < spec.LevelConversion {
 			return failf(ErrLevel, "task %s: network %s was encrypted after its creation, which needs node %s at feature level %d: upgrade Shoal there", what, w.Name, n.Name, spec.LevelConversion)

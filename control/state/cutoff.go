@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
@@ -12,10 +13,7 @@ import (
 
 // LevelPaths is the feature level from which the managers know which nodes are cut off, follow all addresses of a
 // node, and rest the addresses that an absent node may remember.
-const LevelPaths = 15
-
-// levelRecall is the feature level from which a recalled replica keeps the cause.
-const levelRecall = 21
+const LevelPaths = levels.Paths
 
 // SetCutOff notes which nodes are cut off.
 type SetCutOff struct {
@@ -127,7 +125,7 @@ func (p *planner) recall(sv *servicePlan) (stopped bool) {
 		if n := p.s.nodes[sp.best.Node]; p.worse(n, sp.stale) ||
 			(sp.best.started == 0 || sp.best.started >= n.CutOff.Since) && p.betterPlace(sv, sp) {
 			op := ScheduleOp{Kind: OpStop, Task: sp.best.ID, Version: sp.best.Version}
-			if p.s.level >= levelRecall {
+			if p.s.level >= levels.Recall {
 				op.Recall = "recalled because " + n.Name + " " + cutOffText(n)
 			}
 			p.op(op)

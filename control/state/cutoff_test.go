@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -115,8 +116,8 @@ func TestReplicaIsRecalledFromANodeThatTurnsOutCutOff(t *testing.T) {
 
 func TestEventOfARecallNamesTheCause(t *testing.T) {
 	for level, want := range map[int]string{
-		levelRecall - 1: "stopped before it started",
-		levelRecall:     "stopped before it started; recalled because b has no data path to others",
+		levels.Recall - 1: "stopped before it started",
+		levels.Recall:     "stopped before it started; recalled because b has no data path to others",
 	} {
 		c := newCluster(t)
 		c.join("a")

@@ -10,9 +10,6 @@ import (
 // the emptiest group of each preference and then on the emptiest node. It breaks ties by loads that
 // change meanwhile. So the replicas that stay must lead to an even spread however ties are broken.
 
-// levelEvenOut is the feature level at which a rebalance follows this file.
-const levelEvenOut = 9
-
 // branch is a node, or the nodes that have the same values of the first preferences.
 type branch struct {
 	parts []*branch   // nil for a node

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -55,7 +56,7 @@ func (s *State) taskRules(constraints []string, nets []spec.NetworkAttachment, i
 	for _, c := range constraints {
 		if pc, err := spec.ParseConstraint(c); err == nil { // validated when the service was made
 			fits := pc.Match
-			if s.level < 5 {
+			if s.level < levels.Swarm {
 				fits = pc.MatchCase
 			}
 			out = append(out, rule{name: c, fits: fits})
@@ -94,8 +95,8 @@ func (s *State) specLevel(sp spec.ServiceSpec) int {
 	sp.Mode, sp.Spread, sp.MaxPerNode, sp.RestartCondition, sp.RestartWindow, sp.MaxConcurrent = "", nil, 0, "", 0, 0
 	sp.OnMissingVolume, sp.StableAddresses = "", ""
 	level, _ := NeedOf(sp)
-	if s.level >= 5 && sp.Task.MountTemplates() {
-		level = max(level, 5) // older nodes take templates of bind mounts as they are
+	if s.level >= levels.Swarm && sp.Task.MountTemplates() {
+		level = max(level, levels.Swarm) // older nodes take templates of bind mounts as they are
 	}
 	return max(level, s.blobLevel(sp.Task))
 }
@@ -113,7 +114,7 @@ func (s *State) netLevel(nets []spec.NetworkAttachment) (level int) {
 		case n.MulticastRate() > 0:
 			level = max(level, spec.LevelMulticast)
 		case n.Policy == spec.PolicyDeny:
-			level = max(level, 6)
+			level = max(level, levels.Policy)
 		}
 	}
 	return level
@@ -124,7 +125,7 @@ func (s *State) netLevel(nets []spec.NetworkAttachment) (level int) {
 func (s *State) blobLevel(t spec.TaskSpec) int {
 	for _, r := range blobRefs(t) {
 		if b := s.blobs[r.ID]; b != nil && b.Templating != "" {
-			return 5
+			return levels.Swarm
 		}
 	}
 	return 0

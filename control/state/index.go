@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -12,9 +13,6 @@ import (
 
 // LargeAbove is the number of nodes above which a cluster is large.
 const LargeAbove = 64
-
-// levelLarge is the feature level of nodes that can limit their gossip to their networks.
-const levelLarge = 7
 
 // Large reports whether the cluster has more nodes than above, all of which can limit their
 // gossip to the nodes that they share a network with.
@@ -120,7 +118,7 @@ func (s *State) reindex() {
 		s.count(n)
 	}
 	if s.listed == s.index {
-		old := slices.ContainsFunc(s.order, func(n *node) bool { return n.Level < levelLarge && !n.expelled })
+		old := slices.ContainsFunc(s.order, func(n *node) bool { return n.Level < levels.Large && !n.expelled })
 		if old != s.hasOld {
 			s.hasOld, s.changed = old, s.index
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -20,40 +21,10 @@ import (
 // by the rules of that level, so that every manager makes the same of the log. When
 // the last manager has a newer build the leader raises it (RaiseLevel), never to go
 // back.
-const Level = 22
+const Level = levels.Current
 
 // Levels tells, by level, what each brings.
-var Levels = []string{
-	0: "clusters made before there were levels",
-	1: "the feature level itself; node ls -o wide and inspect show each node's level and version",
-	2: "secrets and configs; updates wait for a replica to listen; update and rollback policies, previous specs",
-	3: "tasks that are started again, and renamed",
-	4: "what a task's health check says is kept: ps --filter health, inspect, events",
-	5: "a volume for each replica, volumes with options, and updates that never share a volume; node.ip in constraints, which ignore case; new managers get the log before they vote; what clients of Docker's API posted; templates in secrets and configs; health checks that only change the timings of the image's; variables without a value; nodes behind a NAT; tasks that share another's network, or have their node's PID, IPC or UTS namespace; real-time signals by name; paused and changed containers",
-	6: "encrypted networks; who may connect to a service; how a service's connections are balanced; attachments that are no task's",
-	7: "containers of Docker Engine; what is learned of an attached container later: its ID, labels and aliases; attaching on workers, with any interface name; services of attached containers; large clusters",
-	8: "replicas that stay with their volumes; moves of volumes; new versions of secrets and configs; updates that keep tasks if these notice no change; removal of networks while a node is down; all forms of templates that a swarm accepts",
-	9: "rebalancing that evens out nested preferences, also on nodes with limits",
-	10: "containers that keep what Docker's clients posted, and take ports and addresses at their start; volume plugins; " +
-		"the log drivers none, journald and syslog; settings of the cluster; reserved addresses",
-	11: "floating addresses; routes and their certificates; canaries",
-	12: "users and their roles; the audit log; read-only APIs of containers",
-	13: "the causes of tasks' messages as codes",
-	14: "replicas that wait for data that their node has lost; one budget for updates, drains and moves; " +
-		"single writers; commands that take effect once",
-	15: "no replicas on nodes that are cut off; all addresses of a node may change; addresses rest while a node is away; " +
-		"published ports have a network for each IP version",
-	16: "short names mean a task's own stack first; quotas, patterns of stacks and credentials; autolock can be changed; " +
-		"nodes join with their own containers",
-	17: "options of routes; trusted proxies; DNS challenges; orders that outlast a leader; routes that move in one step; " +
-		"stack files end canaries; the time of a failover",
-	18: "addresses that stay with their slots; networks with multicast",
-	19: "networks on the LAN; backends outside of the cluster",
-	20: "the mesh; encryption for networks and clusters that exist",
-	21: "the cause of a replica's recall from a node that is cut off",
-	22: "services and users keep what earlier versions gave them; jobs go to their data; restores in any order; " +
-		"a replica stops when its successor's image is there",
-}
+var Levels = levels.Brings
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.
 type RaiseLevel struct {
@@ -74,7 +45,7 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	s.event("cluster", "level", s.cluster.ID, s.cluster.ID, "level", strconv.Itoa(c.Level), "was", strconv.Itoa(s.level))
 	was := s.level
 	s.level, s.changed = c.Level, s.index
-	if was < levelVolumes && s.volumes.tracked() {
+	if was < levels.Volumes && s.volumes.tracked() {
 		s.adoptVolumes()
 	}
 	if was < LevelData && s.volumes.followsData() {

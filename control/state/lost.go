@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -16,7 +17,7 @@ import (
 // VNI, even with the same name and subnet.
 func (s *State) removeDespiteLost(c *RemoveNetwork) Result {
 	r := s.removeNetwork(c)
-	if s.rules < levelDeploy || !errors.Is(r.Err, ErrEnding) {
+	if s.rules < levels.Deploy || !errors.Is(r.Err, ErrEnding) {
 		return r
 	}
 	n, _ := s.network(c.Ref) // removeNetwork has found it

@@ -3,6 +3,7 @@ package state
 import (
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -23,7 +24,7 @@ func TestRemoveNetworkWhileNodeIsDown(t *testing.T) {
 	c.must(Command{StopTask: &StopTask{Ref: own.ID, Remove: true}})
 	wantErr(t, c.apply(remove).Err, ErrEnding, "(ending)") // the tasks of the other nodes
 	c.settle()
-	c.level = levelDeploy - 1
+	c.level = levels.Deploy - 1
 	wantErr(t, c.apply(remove).Err, ErrEnding, "(ending)")
 	c.level = Level
 	c.must(remove)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -24,15 +25,15 @@ import (
 // Stamped is c to be judged by the rules of a level. Who proposes a command stamps it
 // with the cluster's.
 func (c Command) Stamped(level int) Command {
-	c.Rules = max(level, 1) // rules 1 are older than levels
+	c.Rules = max(level, levels.Names) // rules 1 are older than levels
 	return c
 }
 
 // idFirst tells whether a full ID counts although something has it as its name.
-func (s *State) idFirst(isName bool) bool { return !isName || s.rules >= 1 }
+func (s *State) idFirst(isName bool) bool { return !isName || s.rules >= levels.Names }
 
 func (s *State) sameName(a, b string) bool {
-	return a == b || s.rules >= 1 && strings.EqualFold(a, b)
+	return a == b || s.rules >= levels.Names && strings.EqualFold(a, b)
 }
 
 func (s *State) nameService(v *service) {
@@ -69,7 +70,7 @@ func (s *State) unnameTask(t *task) {
 // newName refuses a name that valid rejects, or that one of taken has but
 // for its case.
 func (s *State) newName(kind, name string, valid func(kind, name string) error, taken func(string) (other string)) error {
-	if s.rules < 1 {
+	if s.rules < levels.Names {
 		return nil
 	}
 	if err := valid(kind, name); err != nil {
@@ -94,7 +95,7 @@ func folded[V any](m map[string]V, name string) string {
 
 func (s *State) checkServiceName(name string) error {
 	// Also by the rules of before, but not of what a cluster has from before these.
-	if err := spec.ValidateServiceName(name); err != nil && (s.rules >= 1 || strings.Contains(name, ".")) {
+	if err := spec.ValidateServiceName(name); err != nil && (s.rules >= levels.Names || strings.Contains(name, ".")) {
 		return failf(ErrInvalid, "%w", err)
 	}
 	return s.newName("service", name, spec.ValidateNewName, func(name string) string {
@@ -145,7 +146,7 @@ func (s *State) checkNodeName(name, id string) error {
 // checkNames refuses names that read as an address, but for those that were there
 // before.
 func (s *State) checkNames(names, before []spec.NewName) error {
-	if s.rules < 1 {
+	if s.rules < levels.Names {
 		return nil
 	}
 	for _, n := range names {
@@ -192,7 +193,7 @@ func clash(service string, aliases []string, task string, taskAliases []string) 
 // addresses, and those that a task of its own has on one of its networks. What
 // was so before, in old, stays.
 func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
-	if s.rules < 1 {
+	if s.rules < levels.Names {
 		return nil
 	}
 	if err := s.checkNames(sp.Names(), old.Names()); err != nil {
@@ -220,7 +221,7 @@ func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
 				continue // it gives way, see yield
 			}
 			n := clash(sp.Name, as, t.Name, a.Aliases)
-			if n == "" && s.rules >= levelAttach && t.Spec.Owner.Foreign() && s.RoleOf(t.Node) != spec.RoleManager {
+			if n == "" && s.rules >= levels.Attach && t.Spec.Owner.Foreign() && s.RoleOf(t.Node) != spec.RoleManager {
 				had, _ := aliases(old, a.Network)
 				if i := slices.IndexFunc(as, func(x string) bool { return hasName(a.Aliases, x) && !hasName(had, x) }); i >= 0 {
 					n = as[i] // a worker would get a share of the service's clients
@@ -245,7 +246,7 @@ func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
 
 // checkTaskClash refuses to give a task names that a service has on one of nets.
 func (s *State) checkTaskClash(task string, nets []spec.NetworkAttachment) error {
-	if s.rules < 1 {
+	if s.rules < levels.Names {
 		return nil
 	}
 	for _, a := range nets {

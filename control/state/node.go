@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -193,8 +194,8 @@ func (s *State) nextNumber() (int, bool) {
 func (s *State) returned(n *node) {
 	for _, t := range n.tasks { // independent of each other: of one slot's tasks only one can be revived, see below
 		if t.Status.State == spec.TaskLost && !t.Status.Released && s.revivable(t) && !s.rival(t) {
-			// Nodes below levelVolumes may not say when they have told all.
-			if t.Status.State = spec.TaskAssigned; s.rules < spec.LevelRules || n.Level < levelVolumes {
+			// Nodes below levels.Volumes may not say when they have told all.
+			if t.Status.State = spec.TaskAssigned; s.rules < spec.LevelRules || n.Level < levels.Volumes {
 				t.Status.State = max(t.was, spec.TaskAssigned)
 			}
 			t.explain(s.rules, spec.Cause{})

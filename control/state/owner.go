@@ -4,11 +4,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
-
-// levelOwner is the feature level of the first builds that attach what others own.
-const levelOwner = 6
 
 // checkOwner checks a new task whose network namespace another program has. Each such
 // namespace is one task, because its networks share one set of routes and one name server.
@@ -20,7 +18,7 @@ func (s *State) checkOwner(c *CreateTask, n *node) error {
 	if c.Node == "" || c.Later {
 		return failf(ErrInvalid, "task %s: a container of another program runs already: give its node", c.Name)
 	}
-	if n.Level < levelOwner {
+	if n.Level < levels.Owners {
 		return failf(ErrLevel, "task %s: node %s has feature level %d, which can't attach containers of other programs: upgrade Shoal there", c.Name, n.Name, n.Level)
 	}
 	if level, what := o.NeedsLevel(); level > min(n.Level, s.rules) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -40,7 +41,7 @@ func TestForeignTask(t *testing.T) {
 	if err != nil || len(a.Tasks) != 1 || a.Tasks[0].Spec.Owner != owner("c1") {
 		t.Errorf("its node gets %+v, %v", a.Tasks, err)
 	}
-	if level, what := (Command{CreateTask: &CreateTask{Spec: spec.TaskSpec{Owner: owner("c1")}}}).Need(); level != levelOwner {
+	if level, what := (Command{CreateTask: &CreateTask{Spec: spec.TaskSpec{Owner: owner("c1")}}}).Need(); level != levels.Owners {
 		t.Errorf("needs level %d for %s", level, what)
 	}
 

@@ -1,6 +1,10 @@
 package state
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
+)
 
 // rebalance marks replicas as to be replaced, fewest first, so that the updater, by
 // the service's policy, brings them to where a service that is made anew would have
@@ -29,7 +33,7 @@ func (s *State) rebalance(v *service) error {
 		}
 	}
 	choose := p.surplus
-	if s.rules < levelEvenOut {
+	if s.rules < levels.EvenOut {
 		choose = p.moves
 	}
 	moved := choose(sv, at)
@@ -44,7 +48,7 @@ func (s *State) rebalance(v *service) error {
 	return nil
 }
 
-// moves returns the replicas to replace below levelEvenOut.
+// moves returns the replicas to replace below levels.EvenOut.
 func (p *planner) moves(sv *servicePlan, at [][]*task) []*task {
 	// Group by group of the outermost preference, then within each, at last node by node.
 	each := make([]int, len(p.nodes))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -111,7 +112,7 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 		if v == nil || v.Spec.Global() && s.numbers[t.Slot] != op.Node {
 			return false
 		}
-		if s.rules >= 5 && s.occupied(v, t.Slot, t) {
+		if s.rules >= levels.Swarm && s.occupied(v, t.Slot, t) {
 			return false
 		}
 		if t.Node != "" || t.Desired != spec.DesiredRunning || !s.volumes.accepts(v, t.Slot, n) || s.assign(t, n, taskNetworks(v.Spec)) != nil {
@@ -193,7 +194,7 @@ func (s *State) createReplica(v *service, op ScheduleOp, now int64) bool {
 		}
 		name = fmt.Sprintf("%s.%s.%s", v.Spec.Name, home.ID, op.Task)
 	}
-	if s.rules >= 5 && op.Node != "" && s.occupied(v, op.Slot, nil) {
+	if s.rules >= levels.Swarm && op.Node != "" && s.occupied(v, op.Slot, nil) {
 		return false
 	}
 	if s.checkID("task", op.Task) != nil || (op.Node != "" && !s.volumes.accepts(v, op.Slot, n)) {

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -247,7 +248,7 @@ func (s *State) updateService(c *UpdateService) Result {
 		u.run()
 		return Result{Err: err}
 	}
-	if c.Rollback && s.rules >= 2 {
+	if c.Rollback && s.rules >= levels.Updates {
 		v.Update = &spec.UpdateStatus{State: spec.RollbackStarted, StartedAt: c.Now, Since: s.since(), Message: "manually requested rollback"}
 	}
 	noteUpdate(s, &before, &v.Service)
@@ -298,10 +299,10 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 		if v.Previous != nil && v.prevRev != 0 && s.sameTemplate(*v.Previous, sp) {
 			v.rev = v.prevRev // what runs of it may stay
 		}
-	} else if s.rules >= levelDeploy && !samePull(old, sp) && !v.pulled() {
+	} else if s.rules >= levels.Deploy && !samePull(old, sp) && !v.pulled() {
 		v.rev = s.index // the change may be what its tasks lack
 	}
-	amends := s.rules >= levelDeploy && v.rev == rev && v.amendedBy(sp)
+	amends := s.rules >= levels.Deploy && v.rev == rev && v.amendedBy(sp)
 	s.touch(v.Spec.Networks)
 	s.touch(sp.Networks)
 	v.Spec, v.VIPs = sp, vips
@@ -320,15 +321,15 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	s.setPorts(v, ports, ingress)
 	s.reroute(v, old.Routes, sp.Routes)
 	s.bindService(v)
-	if s.rules >= levelDeploy {
+	if s.rules >= levels.Deploy {
 		s.retell(v)
 	}
 	if amends {
 		v.renewPrevious(old)
-	} else if s.rules >= 2 {
+	} else if s.rules >= levels.Updates {
 		v.Previous, v.prevRev = &old, rev
 	}
-	if s.rules >= 2 && (!amends || v.Update.Paused()) {
+	if s.rules >= levels.Updates && (!amends || v.Update.Paused()) {
 		v.Update = nil
 		if s.dirty(v) && !sp.Job() && !v.Canary.Active() { // a job begins anew
 			v.Update = &spec.UpdateStatus{State: spec.Updating, StartedAt: now, Since: s.since(), Message: "update in progress"}

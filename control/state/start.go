@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -55,7 +56,7 @@ func (s *State) startTask(c *StartTask) Result {
 	if n.Status == spec.NodeDown {
 		return Result{Err: failf(ErrInvalid, "task %s: node %s is down", t.Name, n.Name)}
 	}
-	if n.Level < 3 {
+	if n.Level < levels.Starts {
 		return Result{Err: failf(ErrLevel, "task %s: node %s has feature level %d, which can't restart tasks: upgrade Shoal there", t.Name, n.Name, n.Level)}
 	}
 	if id := t.Spec.NetworkOf; id != "" {
@@ -194,7 +195,7 @@ func (s *State) updateTask(c *UpdateTask) Result {
 	if err := t.notForeign("update"); err != nil {
 		return Result{Err: err}
 	}
-	if n := s.nodes[t.Node]; n != nil && n.Level < 5 {
+	if n := s.nodes[t.Node]; n != nil && n.Level < levels.Swarm {
 		return Result{Err: failf(ErrLevel, "task %s: node %s has feature level %d, which can't update tasks: upgrade Shoal there", t.Name, n.Name, n.Level)}
 	}
 	next := t.Spec.Clone()

@@ -64,7 +64,7 @@ type State struct {
 	stirsFrom uint64     // stirs tells all of the time after this index
 	listed    uint64     // index of the last change to the list of nodes, but for certificates
 	certified uint64     // index of the last change to a node's certificate
-	hasOld    bool       // a node has a lower feature level than levelLarge
+	hasOld    bool       // a node has a lower feature level than levels.Large
 
 	everywhere map[string]bool     // networks that published ports lead to, by ID
 	publishers map[uint16][]string // sorted names of the services that publish a port
@@ -97,7 +97,7 @@ type service struct {
 	prevRev uint64  // rev of Previous
 	tasks   []*task // by slot, then age
 	stirred uint64  // index of the last change to it or its tasks
-	// failsOver: it was stored before levelVolumes, and nobody has set OnMissingVolume since.
+	// failsOver: it was stored before levels.Volumes, and nobody has set OnMissingVolume since.
 	failsOver bool
 	isCanary  bool // it is the copy that newVersion returns
 

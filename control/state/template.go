@@ -8,19 +8,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // This file decides which changes of a service replace its tasks.
 
-// levelDeploy is the feature level from which only noticeable changes replace tasks, and networks
-// can be removed while a node is down.
-const levelDeploy = 8
-
 // sameTemplate tells whether tasks made from a are as tasks made from b.
 // Tasks change their networks while they run, except for host and none.
 func (s *State) sameTemplate(a, b spec.ServiceSpec) bool {
-	if s.rules >= levelDeploy {
+	if s.rules >= levels.Deploy {
 		a.Task, b.Task = noticeable(a.Task), noticeable(b.Task)
 	}
 	return a.ForceUpdate == b.ForceUpdate && unwired(a.Networks) == unwired(b.Networks) && sameJSON(a.Task, b.Task)

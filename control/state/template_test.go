@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -75,12 +76,12 @@ func TestOnlyNoticeableChangesReplaceTasks(t *testing.T) {
 		"swapped secrets":    {func(t task) { t.Secrets[0].Target, t.Secrets[1].Target = "a", "b" }, true},
 		"digest":             {func(t task) { t.Image += "00" }, true},
 	} {
-		for _, level := range []int{levelDeploy - 1, levelDeploy} {
+		for _, level := range []int{levels.Deploy - 1, levels.Deploy} {
 			c := richService(t, level)
 			before := c.liveIDs("web")
 			c.respec("web", func(sp *spec.ServiceSpec) { k.change(&sp.Task) })
 			c.settle()
-			if got, want := !slices.Equal(before, c.liveIDs("web")), k.replaces || level < levelDeploy; got != want {
+			if got, want := !slices.Equal(before, c.liveIDs("web")), k.replaces || level < levels.Deploy; got != want {
 				t.Errorf("%s, level %d: tasks replaced: %t, want %t", name, level, got, want)
 			}
 		}

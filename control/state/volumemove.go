@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -185,7 +186,7 @@ func (vs *volumes) replicasAt(v *service, vol *volume, node string) (out []repli
 
 func (vs *volumes) move(c *MoveVolume) Result {
 	if !vs.tracked() {
-		return Result{Err: failf(ErrLevel, "moving a volume needs all managers at feature level %d", levelVolumes)}
+		return Result{Err: failf(ErrLevel, "moving a volume needs all managers at feature level %d", levels.Volumes)}
 	}
 	if c.GiveUp {
 		return vs.giveUp(c.Name, c.From)

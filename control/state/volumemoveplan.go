@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -191,7 +192,7 @@ func (p *planner) sourceObstacle(m *spec.VolumeMove) string {
 			return fmt.Sprintf("volume %s has options, so its files are on another file system", name)
 		}
 	}
-	if from.Level < levelVolumes {
+	if from.Level < levels.Volumes {
 		return from.Name + " runs a version that can't move volumes: upgrade Shoal there"
 	}
 	for _, t := range p.s.volumes.holders(m.From, m.Volumes...) {
@@ -231,7 +232,7 @@ func (p *planner) targetObstacle(m *spec.VolumeMove, plans []*servicePlan, to *n
 		}
 		return to.Name + " " + why
 	}
-	if to.Level < levelVolumes {
+	if to.Level < levels.Volumes {
 		return to.Name + " runs a version that can't move volumes: upgrade Shoal there"
 	}
 	for _, name := range m.Volumes {

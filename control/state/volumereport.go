@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -108,7 +109,7 @@ func (vs *volumes) report(c *ReportVolumes) Result {
 		return Result{Err: &NotFoundError{"node", c.Node}}
 	}
 	if !vs.tracked() {
-		return Result{Err: failf(ErrLevel, "reports of volumes need all managers at feature level %d", levelVolumes)}
+		return Result{Err: failf(ErrLevel, "reports of volumes need all managers at feature level %d", levels.Volumes)}
 	}
 	held := vs.heldOn(n.ID)
 	for _, name := range c.Gone {

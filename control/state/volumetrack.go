@@ -6,15 +6,13 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // This file keeps the ledger up to date as tasks start and end.
 
-// levelVolumes is the feature level from which the managers keep track of volumes, and nodes can move them.
-const levelVolumes = 8
-
-func (vs *volumes) tracked() bool { return vs.env.Level() >= levelVolumes }
+func (vs *volumes) tracked() bool { return vs.env.Level() >= levels.Volumes }
 
 func (vs *volumes) followsData() bool { return vs.env.Level() >= LevelData }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
@@ -228,9 +229,9 @@ func (r *Reporter) keepNews(statuses map[string]spec.TaskStatus, a *assignment.A
 			delete(r.acked, id)
 		}
 	}
-	if a == nil || a.Level < 4 {
+	if a == nil || a.Level < levels.Health {
 		for id, st := range statuses {
-			if st.Health = ""; a == nil || a.Level < 2 {
+			if st.Health = ""; a == nil || a.Level < levels.Updates {
 				st.Listened = false
 			}
 			statuses[id] = st

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
@@ -152,7 +153,7 @@ func (s *Nodes) OwnTasks(c *state.ReportTasks) {
 // WithLevel is n with what a report or a request to join says of its build, as far as
 // the log may have that yet.
 func (s *Nodes) WithLevel(n spec.Node, level int32, build string) spec.Node {
-	if s.h.Level() < 1 {
+	if s.h.Level() < levels.Stored {
 		n.Level, n.Build = 0, ""
 		return n
 	}
@@ -163,7 +164,7 @@ func (s *Nodes) WithLevel(n spec.Node, level int32, build string) spec.Node {
 // withCapacity is the same of what the node has, and of the labels of its agent: those
 // that no agent would be started with are nothing.
 func (s *Nodes) withCapacity(n spec.Node, nanoCPUs, memory int64, labels map[string]string) spec.Node {
-	if s.h.Level() < 2 {
+	if s.h.Level() < levels.Capacity {
 		n.NanoCPUs, n.Memory, n.EngineLabels = 0, 0, nil
 		return n
 	}

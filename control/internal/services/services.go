@@ -13,6 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/internal/faults"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	backendsleader "github.com/shoalnet/shoal/internal/feature/backends/onleader"
 	routesleader "github.com/shoalnet/shoal/internal/feature/routes/onleader"
 	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
@@ -93,7 +94,7 @@ func (s *Services) UpdateService(ctx context.Context, req *connect.Request[shoal
 	if !changes && !cmd.Promote && cmd.Rules == "" {
 		return nil, leader.Invalid(errors.New("update of a service: neither a spec nor replicas are given"))
 	}
-	if s.h.Level() >= 2 { // managers of before don't know the field
+	if s.h.Level() >= levels.Updates { // managers of before don't know the field
 		cmd.Now = time.Now().UnixMilli()
 	}
 	var before state.Forecast

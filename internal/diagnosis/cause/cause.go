@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -73,7 +74,7 @@ func Bounded(c spec.Cause) spec.Cause {
 }
 
 // Level is the feature level from which the managers store causes.
-const Level = 13
+const Level = levels.Causes
 
 // At returns c if a cluster of that feature level stores causes, and otherwise the zero cause.
 func At(level int, c spec.Cause) spec.Cause {

@@ -17,7 +17,7 @@ const (
 var portable = []string{
 	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
 	"./internal/feature/mesh/waytext",
-	"./internal/base/defaults", "./internal/feature/mesh/distance", "./internal/base/durable", "./internal/diagnosis/findings", "./internal/feature/images/imagecheck", "./internal/base/msgio", "./internal/feature/images/registryauth",
+	"./internal/base/defaults", "./internal/base/levels", "./internal/feature/mesh/distance", "./internal/base/durable", "./internal/diagnosis/findings", "./internal/feature/images/imagecheck", "./internal/base/msgio", "./internal/feature/images/registryauth",
 	"./internal/kernel/reserved", "./internal/base/sleep", "./internal/base/textfile", "./internal/feature/routes/certpem", "./internal/feature/users/access",
 	"./internal/diagnosis/advice", "./internal/feature/upgrade/earlier/...",
 	"./internal/kernel/machine", "./internal/base/sorted", "./internal/diagnosis/cause/...", "./internal/diagnosis/problems", "./internal/diagnosis/prose",

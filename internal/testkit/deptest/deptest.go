@@ -28,7 +28,7 @@ var Rules = []Rule{
 	{From: "...", To: "./integration", Why: "it holds tests only"},
 	{From: "...", To: "./internal/testkit/...", Except: []string{"./internal/testkit/...", "./internal/tools/...", "./integration/..."},
 		Why: "no test code in the binary"},
-	{From: "./spec", To: "./...", Allow: []string{"./internal/base/sorted", "./internal/feature/routes/routeopt"}, Why: "plain values: everything imports spec"},
+	{From: "./spec", To: "./...", Allow: []string{"./internal/base/sorted", "./internal/base/levels", "./internal/feature/routes/routeopt"}, Why: "plain values: everything imports spec"},
 	{From: "./internal/base/sorted", To: "./...", Why: "spec imports it"},
 	{From: "./internal/feature/routes/routeopt", To: "./...", Why: "spec imports it"},
 	{From: "./internal/testkit/chaos/history", To: "./...", Why: "the checker shares no code with what it checks"},

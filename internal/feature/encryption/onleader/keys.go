@@ -11,6 +11,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
@@ -114,7 +115,7 @@ func (s *Keys) Lead(ctx context.Context) {
 func (s *Keys) Amend(n spec.Node, r *shoalv1.ReportRequest) spec.Node {
 	had := n.EncryptionKeys
 	n.Encrypts, n.EncryptsWhy, n.EncryptionKeys = false, "", nil
-	if s.h.Level() < 6 {
+	if s.h.Level() < levels.Encryption {
 		return n
 	}
 	keys := api.ToEncryptionKeys(r.EncryptionKeys)

@@ -9,6 +9,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/ownnames"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/upgrade/earlier"
@@ -51,13 +52,10 @@ var finders = []struct {
 	{spec.LevelTeams, "grants", eachTeam(Cluster.grants)},
 	{spec.LevelTeams, "more-rights", eachTeam(Cluster.moreRights)},
 	{spec.LevelTeams, "shared-tag", eachTeam(Cluster.sharedTags)},
-	{levelBoot, "configs-on-disk", eachService(Cluster.configsOnDisk)},
+	{levels.Boot, "configs-on-disk", eachService(Cluster.configsOnDisk)},
 	{spec.LevelRules, "job-waits", eachService(Cluster.jobWaits)},
 	{spec.LevelRules, "image-first", eachService(Cluster.imageFirst)},
 }
-
-// levelBoot is the first feature level whose nodes keep configs for a boot without managers.
-const levelBoot = 21
 
 // Of returns the changes for a cluster. The result is never nil.
 func Of(c Cluster) []Change {

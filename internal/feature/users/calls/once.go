@@ -3,10 +3,12 @@ package calls
 import (
 	"strings"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // OnceLevel is the feature level from which the managers remember the IDs of calls.
-const OnceLevel = 14
+const OnceLevel = levels.Once
 
 // RememberedFor is how long they remember an ID at least. No call is repeated later than that.
 const RememberedFor = 5 * time.Minute

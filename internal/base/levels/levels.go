@@ -1,0 +1,85 @@
+// Package levels lists all feature levels. A new level is due when the log may hold what an older build can't read, or
+// would judge otherwise: a kind of command, a stored field, or another rule for a command. CONTRIBUTING.md says how.
+package levels
+
+// Current is this build's level.
+const Current = 22
+
+// Code asks for a level by one of these names. A level has a name for each thing that depends on it.
+const (
+	Stored          = 1  // the log has each node's level
+	Names           = 1  // names ignore case, and a full ID goes before a name
+	Updates         = 2  // policies of updates and rollbacks, and the times that they need
+	Capacity        = 2  // nodes' CPUs, memory and labels of their agents
+	Starts          = 3  // tasks that start again; fixed addresses
+	Health          = 4  // results of health checks
+	Swarm           = 5  // values and rules of placement that a swarm has
+	Learners        = 5  // new managers get the log before they vote
+	Posted          = 5  // what clients of Docker's API posted
+	Subnet6         = 5  // a task's IPv6 address has its subnet's length; older agents would take it away for a moment
+	Encryption      = 6  // encrypted networks
+	Policy          = 6  // rules of who may connect, and ports at one address
+	Owners          = 6  // containers that others own, but no calls for them
+	Attach          = 7  // containers of Docker Engine, their services, and attaching on workers
+	Large           = 7  // nodes gossip only with those on their networks
+	StatelessDNS    = 7  // DNS queries are redirected without NAT; older agents would lose the answers
+	Volumes         = 8  // the ledger of volumes, and moves
+	Deploy          = 8  // only noticeable changes replace tasks; networks go while a node is down
+	Versions        = 8  // new versions of secrets and configs
+	EvenOut         = 9  // a rebalance evens out nested preferences
+	Containers      = 10 // containers as Docker has them; volume plugins; log drivers
+	Addresses       = 11 // floating addresses
+	Routes          = 11 // routes and their certificates
+	Canary          = 11 // canaries
+	Users           = 12 // users, roles and the audit log
+	Causes          = 13 // causes as codes
+	Data            = 14 // replicas wait for lost data; one budget
+	SingleWriter    = 14 // leases of single writers
+	Once            = 14 // the managers remember the IDs of calls
+	Strict          = 14 // some lines of stack files that were ignored are errors
+	Paths           = 15 // nodes that are cut off; addresses that change or rest
+	Teams           = 16 // short names of stacks, quotas and credentials
+	RouteOptions    = 17 // options of routes, and DNS challenges
+	StableAddresses = 18 // addresses that stay with their slots
+	Multicast       = 18 // networks with multicast
+	LAN             = 19 // networks on the LAN
+	Backends        = 19 // backends outside of the cluster
+	Mesh            = 20 // the mesh
+	Conversion      = 20 // encryption for networks that exist
+	Recall          = 21 // a recalled replica keeps the cause
+	Boot            = 21 // nodes keep configs for a boot without managers
+	Rules           = 22 // services and users keep what their version gave them
+)
+
+// Brings says, by level, what users get. docs/upgrade.md has the commit of each.
+var Brings = []string{
+	0: "clusters made before there were levels",
+	1: "the feature level itself; node ls -o wide and inspect show each node's level and version",
+	2: "secrets and configs; updates wait for a replica to listen; update and rollback policies, previous specs",
+	3: "tasks that are started again, and renamed",
+	4: "what a task's health check says is kept: ps --filter health, inspect, events",
+	5: "a volume for each replica, volumes with options, and updates that never share a volume; node.ip in constraints, which ignore case; new managers get the log before they vote; what clients of Docker's API posted; templates in secrets and configs; health checks that only change the timings of the image's; variables without a value; nodes behind a NAT; tasks that share another's network, or have their node's PID, IPC or UTS namespace; real-time signals by name; paused and changed containers",
+	6: "encrypted networks; who may connect to a service; how a service's connections are balanced; attachments that are no task's",
+	7: "containers of Docker Engine; what is learned of an attached container later: its ID, labels and aliases; attaching on workers, with any interface name; services of attached containers; large clusters",
+	8: "replicas that stay with their volumes; moves of volumes; new versions of secrets and configs; updates that keep tasks if these notice no change; removal of networks while a node is down; all forms of templates that a swarm accepts",
+	9: "rebalancing that evens out nested preferences, also on nodes with limits",
+	10: "containers that keep what Docker's clients posted, and take ports and addresses at their start; volume plugins; " +
+		"the log drivers none, journald and syslog; settings of the cluster; reserved addresses",
+	11: "floating addresses; routes and their certificates; canaries",
+	12: "users and their roles; the audit log; read-only APIs of containers",
+	13: "the causes of tasks' messages as codes",
+	14: "replicas that wait for data that their node has lost; one budget for updates, drains and moves; " +
+		"single writers; commands that take effect once",
+	15: "no replicas on nodes that are cut off; all addresses of a node may change; addresses rest while a node is away; " +
+		"published ports have a network for each IP version",
+	16: "short names mean a task's own stack first; quotas, patterns of stacks and credentials; autolock can be changed; " +
+		"nodes join with their own containers",
+	17: "options of routes; trusted proxies; DNS challenges; orders that outlast a leader; routes that move in one step; " +
+		"stack files end canaries; the time of a failover",
+	18: "addresses that stay with their slots; networks with multicast",
+	19: "networks on the LAN; backends outside of the cluster",
+	20: "the mesh; encryption for networks and clusters that exist",
+	21: "the cause of a replica's recall from a node that is cut off",
+	22: "services and users keep what earlier versions gave them; jobs go to their data; restores in any order; " +
+		"a replica stops when its successor's image is there",
+}
