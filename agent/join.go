@@ -49,184 +49,240 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	if a.identity().Cluster.ID != "" && !a.identity().Solo {
 		return nil, apierr.InCluster(a.identity().Cluster.ID)
 	}
-	r := req.Msg
+	j := &join{a: a.Agent, req: req.Msg}
+	if err := j.read(); err != nil {
+		return nil, err
+	}
+	if err := j.open(ctx); err != nil {
+		return nil, err
+	}
+	goesOn, err := j.run(ctx)
+	if err != nil {
+		return nil, j.undo(ctx, err)
+	}
+	a.setMember(j.m)
+	j.m.reports.AwaitKnown(ctx)
+	joined := api.Node(j.m.node())
+	joined.Message = goesOn
+	return connect.NewResponse(&shoalv1.JoinResponse{Cluster: j.ident.Cluster.ID, Node: joined}), nil
+}
+
+// join is one attempt to join. Its steps fill it in.
+type join struct {
+	a   *Agent
+	req *shoalv1.JoinRequest
+
+	remote string // the manager's address
+	token  peer.Token
+	flags  identity.AddrFlags
+	ident  *identity.Identity
+
+	alone    *member // of a node with containers of its own, which runs until the managers have taken these
+	creds    *peer.Credentials
+	m        *member
+	managers []string // once they know this node
+}
+
+// read checks the request, and chooses the node's identity. It changes nothing.
+func (j *join) read() (err error) {
+	r := j.req
 	switch r.Role {
 	case "", spec.RoleManager, spec.RoleWorker:
 	default:
-		return nil, apierr.Invalid("role %q: use manager or worker", r.Role)
+		return apierr.Invalid("role %q: use manager or worker", r.Role)
 	}
 	if !slices.Contains([]string{"", spec.AvailabilityActive, spec.AvailabilityPause, spec.AvailabilityDrain}, r.Availability) {
-		return nil, apierr.Invalid("availability %q: use active, pause or drain", r.Availability)
+		return apierr.Invalid("availability %q: use active, pause or drain", r.Availability)
 	}
-	remote := r.Remote
-	if remote == "" {
-		return nil, apierr.Invalid("no manager address given: add one, like 'shoal join 192.0.2.1'")
+	if r.Remote == "" {
+		return apierr.Invalid("no manager address given: add one, like 'shoal join 192.0.2.1'")
 	}
-	remote, err := joining.ManagerAddr(remote)
-	if err != nil {
-		return nil, connect.NewError(connect.CodeInvalidArgument, err)
+	if j.remote, err = joining.ManagerAddr(r.Remote); err != nil {
+		return connect.NewError(connect.CodeInvalidArgument, err)
 	}
-	at, _ := netip.ParseAddrPort(remote) // else a name
-	token, err := peer.ParseToken(r.Token)
-	if err != nil {
-		return nil, connect.NewError(connect.CodeInvalidArgument, err)
+	at, _ := netip.ParseAddrPort(j.remote) // else a name
+	if j.token, err = peer.ParseToken(r.Token); err != nil {
+		return connect.NewError(connect.CodeInvalidArgument, err)
 	}
-	flags := identity.AddrFlags{
+	j.flags = identity.AddrFlags{
 		Advertise: r.GetAdvertiseAddr(), Listen: r.GetListenAddr(), DataPath: r.GetDataPathAddr(), V6: at.Addr().Is6(),
 		ControlPort: int(r.GetControlPort()),
 	}
-	ident, err := a.newIdentity(flags, r.Role)
-	if err != nil {
-		return nil, err
-	}
-	if at == netip.AddrPortFrom(ident.Addr, uint16(ident.ControlPort)) {
-		return nil, apierr.Invalid("%s is this node itself: give the address of a manager in the cluster", remote)
-	}
-	if err := checkPorts(ident); err != nil {
-		return nil, err
-	}
-	var alone *member // of a node with containers of its own, which runs until the managers have taken these
-	if err := a.clear(ctx); errors.Is(err, errHolds) {
-		alone = a.current()
-	} else if err != nil {
-		return nil, err
-	}
-	creds, err := peer.NewCredentials()
-	if err != nil {
-		return nil, connect.NewError(connect.CodeInternal, err)
-	}
-	csr, err := peer.Request(creds.Signer())
-	if err != nil {
-		return nil, connect.NewError(connect.CodeInternal, err)
-	}
-	m, err := a.newMember(ident, creds)
-	if err != nil {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, err)
-	}
-	m.serve(a.handler(false))
-	joiner := peer.Joiner(remote, token.Digest)
-	defer joiner.CloseIdleConnections()
-	client := shoalv1connect.NewControlClient(joiner, "http://"+remote)
-	var managers []string // once they know this node
-	var goesOn string
-	err = func() error {
-		jctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-		defer cancel()
-		node := m.node()
-		node.Availability, node.Mesh = cmp.Or(r.Availability, node.Availability), m.mesh.Offer()
-		resp, err := client.JoinNode(jctx, connect.NewRequest(&shoalv1.JoinNodeRequest{Node: api.Node(node), Token: token.Secret, Csr: csr}))
-		if err != nil {
-			return joining.Explain(remote, err)
-		}
-		managers = joining.Addrs(resp.Msg.Managers)
-		if ident.Cluster, err = joining.ClusterOf(resp.Msg.Cluster); err != nil {
-			return err
-		}
-		if err := creds.Set(resp.Msg.Certificate.GetChain(), resp.Msg.Certificate.GetRoots()); err != nil {
-			return fmt.Errorf("the manager's answer: %w", err)
-		}
-		info, _ := creds.Info()
-		if info.ID != ident.NodeID || info.Cluster != ident.Cluster.ID {
-			return fmt.Errorf("the manager's answer has a certificate for node %s of cluster %s", info.ID, info.Cluster)
-		}
-		ident.Role, ident.CA = info.Role, token.Digest
-		ident.Number = int(resp.Msg.Node.GetNumber())
-		if ident.Number == 0 {
-			return fmt.Errorf("the manager's answer has no node number")
-		}
-		if ident.Cluster.Mesh { // the node's parts start again, with its address there
-			m.stop()
-			ident.EnterMesh()
-			ident.Outer.Hidden = true
-			next, err := a.newMember(ident, creds)
-			if err != nil {
-				return apierr.Precondition("%w", err)
-			}
-			m = next
-			m.serve(a.handler(false))
-			if err := cmp.Or(m.mesh.Join(jctx, remote, resp.Msg), flags.FitMesh()); err != nil {
-				return apierr.Precondition("%w", err)
-			}
-		}
-		known := &assignment.Assignment{Trust: assignment.ToTrust(resp.Msg.Trust)}
-		m.assigned.Preset(known)
-		if err := listen.CheckUDP("VXLAN", netip.AddrPortFrom(ident.DataPath(), uint16(ident.Cluster.DataPathPort)), listen.DataPathPortFlag); err != nil {
-			return err
-		}
-		if alone != nil {
-			with := *known
-			if with.Tasks, err = solo.Bring(jctx, alone.client, joining.Clients(m.peer.Managers(), managers), ident.NodeID); err != nil {
-				return apierr.Precondition("%w", err)
-			}
-			m.assigned.Preset(&with)
-			a.setMember(nil)
-			alone.stop()
-			if alone, err = nil, a.removeClusterFiles(); err != nil {
-				return err
-			}
-		}
-		if ident.Managers = managers; !ident.InMesh() {
-			ident.Managers = append([]string{remote}, slices.DeleteFunc(slices.Clone(managers), func(at string) bool { return at == remote })...)
-		}
-		if err := creds.Save(peer.Path(a.cfg.DataDir)); err != nil {
-			return err
-		}
-		if err := ident.Save(a.cfg.DataDir); err != nil {
-			return err
-		}
-		var mgr *control.Manager
-		if ident.Role == spec.RoleManager {
-			if err := m.manager.TakeLock(resp.Msg.Lock); err != nil {
-				return err
-			}
-			if mgr, err = m.manager.Start(true); err != nil {
-				return err
-			}
-		}
-		if err := m.start(); err != nil {
-			return err
-		}
-		var peers []netip.AddrPort
-		for _, n := range resp.Msg.Managers {
-			if v, err := api.ToNode(n); err == nil && v.ID != ident.NodeID {
-				peers = append(peers, netip.AddrPortFrom(v.Addr, uint16(v.GossipPort)))
-			}
-		}
-		m.g.Join(peers)
-		if mgr == nil {
-			return nil
-		}
-		// Its own socket leads nowhere before it is a member: reports need that.
-		a.setMember(m)
-		goesOn, err = m.manager.AwaitVoter(ctx, mgr, m.listener.Addr())
+	if j.ident, err = j.a.newIdentity(j.flags, r.Role); err != nil {
 		return err
-	}()
+	}
+	if at == netip.AddrPortFrom(j.ident.Addr, uint16(j.ident.ControlPort)) {
+		return apierr.Invalid("%s is this node itself: give the address of a manager in the cluster", j.remote)
+	}
+	return checkPorts(j.ident)
+}
+
+// open clears what an earlier cluster has left, and opens the control port, at which the managers call back.
+func (j *join) open(ctx context.Context) (err error) {
+	if err := j.a.clear(ctx); errors.Is(err, errHolds) {
+		j.alone = j.a.current()
+	} else if err != nil {
+		return err
+	}
+	if j.creds, err = peer.NewCredentials(); err != nil {
+		return connect.NewError(connect.CodeInternal, err)
+	}
+	if j.m, err = j.a.newMember(j.ident, j.creds); err != nil {
+		return connect.NewError(connect.CodeFailedPrecondition, err)
+	}
+	j.m.serve(j.a.handler(false))
+	return nil
+}
+
+// run takes the steps that undo takes back. goesOn says what continues after the command has ended.
+func (j *join) run(ctx context.Context) (goesOn string, err error) {
+	asking, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	resp, err := j.ask(asking)
 	if err != nil {
-		a.setMember(alone)
-		if managers != nil {
-			if ident.InMesh() { // the mesh may be what has failed
-				managers = append([]string{remote}, managers...)
-			}
-			if rerr := m.unjoin(context.WithoutCancel(ctx), managers); rerr != nil {
-				err = fmt.Errorf("%w (and the managers still list this node: run %s on one of them: %w)",
-					err, advice.RemoveLostNode.For(m.self.Get().Name), rerr)
-			}
+		return "", err
+	}
+	if j.ident.Cluster.Mesh {
+		if err := j.enterMesh(asking, resp); err != nil {
+			return "", err
 		}
-		if alone != nil {
-			m.stop()
-			if rerr := m.mesh.Remove(); rerr != nil {
-				a.log.Error("can't clean up after a failed join", "error", rerr)
-			}
-		} else {
-			a.abandon(m)
-		}
+	}
+	if err := j.settle(asking, resp); err != nil {
+		return "", err
+	}
+	return j.start(ctx, resp)
+}
+
+// ask has the managers take the node in, and keeps the identity that they give it.
+func (j *join) ask(ctx context.Context) (*shoalv1.JoinNodeResponse, error) {
+	csr, err := peer.Request(j.creds.Signer())
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInternal, err)
+	}
+	joiner := peer.Joiner(j.remote, j.token.Digest)
+	defer joiner.CloseIdleConnections()
+	node := j.m.node()
+	node.Availability, node.Mesh = cmp.Or(j.req.Availability, node.Availability), j.m.mesh.Offer()
+	answer, err := shoalv1connect.NewControlClient(joiner, "http://"+j.remote).JoinNode(ctx,
+		connect.NewRequest(&shoalv1.JoinNodeRequest{Node: api.Node(node), Token: j.token.Secret, Csr: csr}))
+	if err != nil {
+		return nil, joining.Explain(j.remote, err)
+	}
+	resp := answer.Msg
+	j.managers = joining.Addrs(resp.Managers)
+	if j.ident.Cluster, err = joining.ClusterOf(resp.Cluster); err != nil {
 		return nil, err
 	}
-	a.setMember(m)
-	m.reports.AwaitKnown(ctx)
-	joined := api.Node(m.node())
-	joined.Message = goesOn
-	return connect.NewResponse(&shoalv1.JoinResponse{Cluster: ident.Cluster.ID, Node: joined}), nil
+	if err := j.creds.Set(resp.Certificate.GetChain(), resp.Certificate.GetRoots()); err != nil {
+		return nil, fmt.Errorf("the manager's answer: %w", err)
+	}
+	info, _ := j.creds.Info()
+	if info.ID != j.ident.NodeID || info.Cluster != j.ident.Cluster.ID {
+		return nil, fmt.Errorf("the manager's answer has a certificate for node %s of cluster %s", info.ID, info.Cluster)
+	}
+	j.ident.Role, j.ident.CA = info.Role, j.token.Digest
+	j.ident.Number = int(resp.Node.GetNumber())
+	if j.ident.Number == 0 {
+		return nil, fmt.Errorf("the manager's answer has no node number")
+	}
+	return resp, nil
+}
+
+// enterMesh starts the node's parts again, with its address in the mesh.
+func (j *join) enterMesh(ctx context.Context, resp *shoalv1.JoinNodeResponse) error {
+	j.m.stop()
+	j.ident.EnterMesh()
+	j.ident.Outer.Hidden = true
+	next, err := j.a.newMember(j.ident, j.creds)
+	if err != nil {
+		return apierr.Precondition("%w", err)
+	}
+	j.m = next
+	j.m.serve(j.a.handler(false))
+	if err := cmp.Or(j.m.mesh.Join(ctx, j.remote, resp), j.flags.FitMesh()); err != nil {
+		return apierr.Precondition("%w", err)
+	}
+	return nil
+}
+
+// settle brings the node's own containers along, and saves its identity.
+func (j *join) settle(ctx context.Context, resp *shoalv1.JoinNodeResponse) (err error) {
+	known := &assignment.Assignment{Trust: assignment.ToTrust(resp.Trust)}
+	j.m.assigned.Preset(known)
+	if err := listen.CheckUDP("VXLAN", netip.AddrPortFrom(j.ident.DataPath(), uint16(j.ident.Cluster.DataPathPort)), listen.DataPathPortFlag); err != nil {
+		return err
+	}
+	if j.alone != nil {
+		with := *known
+		if with.Tasks, err = solo.Bring(ctx, j.alone.client, joining.Clients(j.m.peer.Managers(), j.managers), j.ident.NodeID); err != nil {
+			return apierr.Precondition("%w", err)
+		}
+		j.m.assigned.Preset(&with)
+		j.a.setMember(nil)
+		j.alone.stop()
+		if j.alone, err = nil, j.a.removeClusterFiles(); err != nil {
+			return err
+		}
+	}
+	if j.ident.Managers = j.managers; !j.ident.InMesh() {
+		j.ident.Managers = append([]string{j.remote}, slices.DeleteFunc(slices.Clone(j.managers), func(at string) bool { return at == j.remote })...)
+	}
+	if err := j.creds.Save(peer.Path(j.a.cfg.DataDir)); err != nil {
+		return err
+	}
+	return j.ident.Save(j.a.cfg.DataDir)
+}
+
+// start begins the node's work. A manager waits for its vote.
+func (j *join) start(ctx context.Context, resp *shoalv1.JoinNodeResponse) (goesOn string, err error) {
+	var mgr *control.Manager
+	if j.ident.Role == spec.RoleManager {
+		if err := j.m.manager.TakeLock(resp.Lock); err != nil {
+			return "", err
+		}
+		if mgr, err = j.m.manager.Start(true); err != nil {
+			return "", err
+		}
+	}
+	if err := j.m.start(); err != nil {
+		return "", err
+	}
+	var peers []netip.AddrPort
+	for _, n := range resp.Managers {
+		if v, err := api.ToNode(n); err == nil && v.ID != j.ident.NodeID {
+			peers = append(peers, netip.AddrPortFrom(v.Addr, uint16(v.GossipPort)))
+		}
+	}
+	j.m.g.Join(peers)
+	if mgr == nil {
+		return "", nil
+	}
+	// Its own socket leads nowhere before it is a member: reports need that.
+	j.a.setMember(j.m)
+	return j.m.manager.AwaitVoter(ctx, mgr, j.m.listener.Addr())
+}
+
+// undo leaves the cluster again after a failure, and returns that.
+func (j *join) undo(ctx context.Context, err error) error {
+	j.a.setMember(j.alone)
+	if j.managers != nil {
+		if j.ident.InMesh() { // the mesh may be what has failed
+			j.managers = append([]string{j.remote}, j.managers...)
+		}
+		if rerr := j.m.unjoin(context.WithoutCancel(ctx), j.managers); rerr != nil {
+			err = fmt.Errorf("%w (and the managers still list this node: run %s on one of them: %w)",
+				err, advice.RemoveLostNode.For(j.m.self.Get().Name), rerr)
+		}
+	}
+	if j.alone != nil {
+		j.m.stop()
+		if rerr := j.m.mesh.Remove(); rerr != nil {
+			j.a.log.Error("can't clean up after a failed join", "error", rerr)
+		}
+	} else {
+		j.a.abandon(j.m)
+	}
+	return err
 }
 
 // rejoin tells the node where one of its managers is now.
