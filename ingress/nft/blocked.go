@@ -25,16 +25,16 @@ import (
 // Each text names the table, and after [ingress.BeforeAdvice] what would help.
 //
 // It may be called at any time, from any goroutine.
-func (d *Dataplane) Blocked(ctx context.Context) ([]string, error) {
+func (d *Dataplane) Blocked(_ context.Context) ([]string, error) {
 	var out []string
 	err := d.do("", func() (err error) {
-		out, err = blocked(ctx)
+		out, err = blocked()
 		return err
 	})
 	return out, err
 }
 
-func blocked(ctx context.Context) ([]string, error) {
+func blocked() ([]string, error) {
 	tables, in, err := foreignTables()
 	if err != nil {
 		return nil, err
@@ -52,12 +52,9 @@ func blocked(ctx context.Context) ([]string, error) {
 			}
 		}
 	}
-	if f := readLegacy(ctx, "iptables", "ip_tables_names"); f != nil {
-		out = append(out, f.forwardFaults("FORWARD")...)
-	}
-	if in.forwards(nftables.TableFamilyIPv6) {
-		if f := readLegacy(ctx, "ip6tables", "ip6_tables_names"); f != nil {
-			out = append(out, f.forwardFaults("FORWARD")...)
+	for _, t := range nft.LegacyFilters() {
+		if in.forwards(t.Family) {
+			out = append(out, nftFirewall(t).forwardFaults("FORWARD")...)
 		}
 	}
 	return out, nil

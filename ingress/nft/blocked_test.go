@@ -106,13 +106,25 @@ func TestBlocked(t *testing.T) {
 
 func TestLegacyDrops(t *testing.T) {
 	for rules, want := range map[string]bool{
-		"-P INPUT ACCEPT\n-P FORWARD DROP\n": true,
-		"-P FORWARD ACCEPT\n":                false,
+		"-P INPUT ACCEPT\n-P FORWARD DROP\n":                                                                 true,
+		"-A FORWARD -m comment --comment last -j REJECT\n":                                                   true,
+		"-A FORWARD -o sho+ -j ACCEPT\n-A FORWARD -s 192.0.2.9 -j DROP\n":                                    true,
+		"-A FORWARD -o sho+ -m conntrack --ctstate ESTABLISHED -j ACCEPT\n-A FORWARD -s 192.0.2.9 -j DROP\n": false,
+		"-P FORWARD ACCEPT\n": false,
 		"-P FORWARD DROP\n-N DOCKER-USER\n-A DOCKER-USER -i sho+ -j ACCEPT\n":    false,
 		"-P FORWARD DROP\n-N DOCKER-USER\n-A DOCKER-USER -i docker0 -j ACCEPT\n": true,
 	} {
-		if got := legacyFirewall("iptables", rules).forwardFaults("FORWARD") != nil; got != want {
-			t.Errorf("%q: %v", rules, got)
+		ns := nltest.Prefix(t, "ingl")
+		nltest.Add(t, ns)
+		for rule := range strings.Lines(rules) {
+			args := append([]string{"netns", "exec", ns, "iptables-legacy", "-w"}, strings.Fields(rule)...)
+			if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
+				t.Fatalf("%v: %s", err, out)
+			}
+		}
+		got, err := New(Config{Instance: "ingl", HostNetns: ns}).Blocked(t.Context())
+		if err != nil || (got != nil) != want || want && !strings.HasPrefix(got[0], "iptables (legacy), chain FORWARD") {
+			t.Errorf("%q: %q, %v", rules, got, err)
 		}
 	}
 }

@@ -2,9 +2,6 @@ package nft
 
 import (
 	"bytes"
-	"context"
-	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -110,6 +107,9 @@ func nftFirewall(t *nft.Table) *firewall {
 		return es
 	}
 	tool := t.Tool()
+	if t.Legacy {
+		f.name = strings.TrimSuffix(tool, "-legacy") + " (legacy)"
+	}
 	for name, ch := range t.Chains {
 		c := &foreignChain{end: fwrule.Place{Tool: tool, Table: t.String(), Chain: name}, drops: ch.Hook >= 0 && ch.Policy == nft.VerdictDrop}
 		for i, kr := range ch.Rules {
@@ -124,59 +124,6 @@ func nftFirewall(t *nft.Table) *firewall {
 			c.rules = append(c.rules, r)
 		}
 		f.chains[name] = c
-	}
-	return f
-}
-
-// readLegacy reads the table filter of the legacy iptables or ip6tables, which nftables doesn't
-// show. names is the file with the names of its tables. It returns nil if there is none.
-func readLegacy(ctx context.Context, tool, names string) *firewall {
-	b, err := os.ReadFile("/proc/thread-self/net/" + names)
-	if err != nil || !slices.Contains(strings.Fields(string(b)), "filter") {
-		return nil
-	}
-	cmd, err := exec.LookPath(tool + "-legacy")
-	if err != nil {
-		return nil
-	}
-	// -S: all chains of the table, as commands (iptables(8)).
-	rules, err := exec.CommandContext(ctx, cmd, "-w", "1", "-S").Output()
-	if err != nil {
-		return nil
-	}
-	return legacyFirewall(tool, string(rules))
-}
-
-var (
-	legacyComment = regexp.MustCompile(` -m comment --comment (?:"(?:[^"\\]|\\.)*"|\S+)`)
-	legacyVerdict = regexp.MustCompile(`^(.*?) -([jg]) (\S+)`)
-)
-
-// legacyFirewall reads the output of 'iptables -S', which declares all chains before their rules.
-func legacyFirewall(tool, listing string) *firewall {
-	f := &firewall{name: tool + " (legacy)", chains: map[string]*foreignChain{}}
-	for line := range strings.Lines(listing) {
-		words := strings.Fields(legacyComment.ReplaceAllString(line, ""))
-		if len(words) < 2 {
-			continue
-		}
-		name, text := words[1], " "+strings.Join(words[2:], " ")
-		c := f.chains[name]
-		if c == nil {
-			f.chains[name] = &foreignChain{end: fwrule.Place{Tool: tool + "-legacy", Table: "ip filter", Chain: name}, drops: text == " DROP"}
-			continue
-		}
-		has := func(s string) bool { return strings.Contains(text, s) }
-		r := foreignRule{before: c.end, text: text[1:], ours: has(" -i "+ingress.DevPrefix) || has(" -o "+ingress.DevPrefix),
-			out: has(" -o "), from: has(" -s ") || has(" --match-set "), dest: has(" -d ")}
-		r.before.Position = len(c.rules) + 1
-		if m := legacyVerdict.FindStringSubmatch(text); m != nil {
-			r.always, r.verdict = m[1] == "", map[string]string{"ACCEPT": "accept", "DROP": "drop", "REJECT": "drop", "RETURN": "return"}[m[3]]
-			if f.chains[m[3]] != nil {
-				r.verdict, r.to = map[string]string{"j": "jump", "g": "goto"}[m[2]], m[3]
-			}
-		}
-		c.rules = append(c.rules, r)
 	}
 	return f
 }

@@ -75,10 +75,7 @@ func readLegacy() ([]*Table, error) {
 	var out []*Table
 	for _, f := range legacyFamilies {
 		for _, name := range f.inUse() {
-			t, err := f.read(name)
-			for try := 0; errors.Is(err, unix.EAGAIN) && try < 10; try++ { // it has just been replaced
-				t, err = f.read(name)
-			}
+			t, err := f.readSteady(name)
 			if err != nil {
 				return nil, fmt.Errorf("table %s of iptables-legacy: %w", name, err)
 			}
@@ -86,6 +83,29 @@ func readLegacy() ([]*Table, error) {
 		}
 	}
 	return out, nil
+}
+
+// LegacyFilters returns the legacy tables "filter" that are in use and can be read. It also tries on a machine of 32
+// bits: ARM lays the entries out as those of 64 do.
+func LegacyFilters() (out []*Table) {
+	for _, f := range legacyFamilies {
+		if !slices.Contains(f.inUse(), "filter") {
+			continue
+		}
+		if t, err := f.readSteady("filter"); err == nil {
+			out = append(out, t)
+		}
+	}
+	return out
+}
+
+// readSteady is read, again if the table has just been replaced.
+func (f legacyFamily) readSteady(name string) (*Table, error) {
+	t, err := f.read(name)
+	for try := 0; errors.Is(err, unix.EAGAIN) && try < 10; try++ {
+		t, err = f.read(name)
+	}
+	return t, err
 }
 
 func (f legacyFamily) read(name string) (*Table, error) {

@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -563,7 +564,7 @@ func (w *words) match(name string, info []byte) {
 		}
 		return
 	}
-	w.put("<" + name + ">")
+	w.put(cmp.Or(xtStates(name, info), "<"+name+">"))
 }
 
 // Text writes the table as nft(8) lists it, without its comments, counters, and the elements

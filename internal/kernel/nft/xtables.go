@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -113,6 +114,33 @@ func matchConntrack(p *Packet, info []byte) (bool, error) {
 		state = untracked
 	}
 	return (native.Uint16(info[150:])&state != 0) != (native.Uint16(info[148:])&byState != 0), nil
+}
+
+// xtStates returns a match of iptables that asks only for states of conntrack, in the words of nft(8); else "".
+func xtStates(name string, info []byte) string {
+	const byState, alias = 1, 1 << 13
+	text, names := "ct state ", []string{"invalid", "established", "related", "new", 6: "untracked"}
+	var mask uint32
+	switch {
+	case len(info) < matches[name].size:
+		return ""
+	case name == "state":
+		mask = native.Uint32(info)
+	case name == "conntrack" && native.Uint16(info[146:])&^alias == byState:
+		mask, names = uint32(native.Uint16(info[150:])), append(names[:6], "snat", "dnat", "untracked")
+		if native.Uint16(info[148:])&byState != 0 {
+			text += "!= "
+		}
+	default:
+		return ""
+	}
+	var states []string
+	for bit, state := range names {
+		if mask&(1<<bit) != 0 && state != "" {
+			states = append(states, state)
+		}
+	}
+	return text + strings.Join(states, ",")
 }
 
 // matchAddrType reads xt_addrtype_info_v1, unless it is limited to a device.
