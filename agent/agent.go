@@ -15,6 +15,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/address"
 	"github.com/shoalnet/shoal/agent/internal/disk"
+	"github.com/shoalnet/shoal/agent/internal/health"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
@@ -398,8 +399,12 @@ func (a *Agent) handler(local bool) http.Handler {
 	})
 	mux.Handle("POST "+peer.GreetingPath, inCluster(func(m *member) http.Handler { return m.finder }))
 	mux.Handle("POST "+peer.MeshPath, inCluster(func(m *member) http.Handler { return m.mesh }))
-	mux.HandleFunc(healthPattern, a.health)
-	mux.HandleFunc("GET /health/{port}", a.health)
+	health.Register(mux, func() *spec.View {
+		if m := a.current(); m != nil {
+			return m.data.View()
+		}
+		return nil
+	})
 	if local {
 		mux.Handle(shoalv1connect.NewLocalHandler(&localAPI{a}, peer.CompressLarge(),
 			connect.WithInterceptors(a.cfg.gate.Interceptor(nil))))

@@ -11,10 +11,11 @@ func TestPackageStaysSmall(t *testing.T) {
 	sizetest.Check(t, sizetest.Limits{
 		Lines: 3000,
 		Types: []sizetest.Type{
-			{Name: "member", Methods: 36, Wrappers: []string{"sources"}},
-			{Name: "Agent", Methods: 43, Wrappers: []string{"localAPI"}},
+			{Name: "member", Methods: 34},
+			{Name: "Config", Fields: 70},
+			{Name: "Agent", Methods: 42},
 		},
-		Advice: "put the feature and its state into a package below agent/internal, and only connect it in " +
-			`parts.go: see "Add a feature to the agent" in CONTRIBUTING.md`,
+		Advice: "put the feature and its state into its own package, and only list it in " +
+			`parts.go: see "Where new code goes" in CONTRIBUTING.md`,
 	})
 }

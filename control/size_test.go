@@ -10,7 +10,7 @@ import (
 func TestPackageStaysSmall(t *testing.T) {
 	sizetest.Check(t, sizetest.Limits{
 		Lines:  4800,
-		Types:  []sizetest.Type{{Name: "Manager", Methods: 48, Fields: 14, Wrappers: []string{"Autolock", "replica"}}},
+		Types:  []sizetest.Type{{Name: "Manager", Methods: 48, Fields: 14}},
 		Advice: `put calls and loops into a part, and only list it in parts.go: see "Where new code goes" in CONTRIBUTING.md`,
 	})
 }

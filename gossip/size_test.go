@@ -9,7 +9,11 @@ import (
 // TestPackageStaysSmall keeps new features out of the central types.
 func TestPackageStaysSmall(t *testing.T) {
 	sizetest.Check(t, sizetest.Limits{
-		Types:  []sizetest.Type{{Name: "Gossip", Methods: 145, Fields: 62}},
-		Advice: `give the feature a type of its own: see "Keep the central types small" in CONTRIBUTING.md`,
+		Types: []sizetest.Type{{Name: "Gossip", Methods: 144, Fields: 62}},
+		Raises: []sizetest.Raise{
+			{What: "methods of Gossip", By: 1, Why: "the accessor of distances"},
+			{What: "methods of Gossip", By: 18, Why: "the wrappers Distances and delegate count"},
+		},
+		Advice: `give the feature a type of its own: see "Where new code goes" in CONTRIBUTING.md`,
 	})
 }

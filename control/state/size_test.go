@@ -9,7 +9,26 @@ import (
 // TestPackageStaysSmall keeps new features out of the central types.
 func TestPackageStaysSmall(t *testing.T) {
 	sizetest.Check(t, sizetest.Limits{
-		Types:  []sizetest.Type{{Name: "State", Methods: 349, Fields: 55}},
-		Advice: `give the feature a type of its own: see "Keep the central types small" in CONTRIBUTING.md`,
+		Lines: 18700,
+		Types: []sizetest.Type{
+			{Name: "State", Methods: 338, Fields: 50, Wrappers: []string{"upgrade"}},
+			{Name: "planner", Methods: 122, Fields: 14},
+		},
+		Raises: []sizetest.Raise{
+			{What: "methods of State", By: 1, Why: "the accessor of leases"},
+			{What: "methods of State", By: 2, Why: "the queries of data and of drains"},
+			{What: "methods of State", By: 1, Why: "the accessor of requests"},
+			{What: "methods of State", By: 1, Why: "the accessor of slots' addresses"},
+			{What: "methods of State", By: 1, Why: "the list of services with backends"},
+			{What: "methods of State", By: 3, Why: "the steps that turn encryption on"},
+			{What: "methods of State", By: 2, Why: "the mesh's accessor and command"},
+			{What: "methods of State", By: 4, Why: "the wrappers nameScopes and upgrade count"},
+			{What: "fields of State", By: 1, Why: "single writers"},
+			{What: "fields of State", By: 1, Why: "requests that take effect once"},
+			{What: "fields of State", By: 1, Why: "backends"},
+			{What: "fields of State", By: 1, Why: "the steps that turn encryption on"},
+			{What: "fields of State", By: 1, Why: "images that are fetched before a stop"},
+		},
+		Advice: `give the feature a type of its own: see "Where new code goes" in CONTRIBUTING.md`,
 	})
 }

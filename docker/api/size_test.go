@@ -10,6 +10,6 @@ import (
 func TestPackageStaysSmall(t *testing.T) {
 	sizetest.Check(t, sizetest.Limits{
 		Types:  []sizetest.Type{{Name: "Server", Methods: 170, Fields: 8}},
-		Advice: `give the feature a type of its own: see "Keep the central types small" in CONTRIBUTING.md`,
+		Advice: `give the feature a type of its own: see "Where new code goes" in CONTRIBUTING.md`,
 	})
 }

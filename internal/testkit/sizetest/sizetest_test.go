@@ -7,38 +7,39 @@ import (
 	"testing"
 )
 
-type recorder struct {
+// failures collects what Check reports.
+type failures struct {
 	testing.TB
-	errors string
+	texts []string
 }
 
-func (r *recorder) Errorf(format string, args ...any) { r.errors += fmt.Sprintf(format, args...) }
+func (f *failures) Errorf(format string, args ...any) {
+	f.texts = append(f.texts, fmt.Sprintf(format, args...))
+}
 
-func TestCheck(t *testing.T) {
-	const source = `package p
-type big struct { a, b int; other }
-func (*big) method() {}
-func (wrapper) method() {}
-func takes(int, *big) {}
-func (other) method() {}
-`
+func TestWrappersAndRaises(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, name := range []string{"p.go", "p_test.go"} {
-		if err := os.WriteFile(name, []byte(source), 0o600); err != nil {
-			t.Fatal(err)
-		}
+	const source = `package p
+func (w wrapper) b() {}
+type Big struct{ x int }
+func (b *Big) a() {}
+type wrapper struct{ b *Big }
+type own struct{ b *Big; y int }
+func (o own) c() {}
+`
+	if err := os.WriteFile("p.go", []byte(source), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	big := func(methods, fields int) []Type { return []Type{{"big", methods, fields, []string{"wrapper"}}} }
-	for want, limits := range map[string]Limits{
-		"":                 {Lines: 6, Types: big(3, 3)},
-		"6 lines":          {Lines: 5},
-		"3 methods of big": {Types: big(2, 3)},
-		"3 fields of big":  {Types: big(3, 2)},
-		"found no methods": {Types: []Type{{Name: "renamed"}}},
+	for want, raises := range map[string][]Raise{
+		"has 2 methods of Big, and may have 1": nil,
+		"":                                     {{"methods of Big", 1, "b"}},
+		"has no reason":                        {{"methods of Big", 1, ""}},
+		"no limit of methods of Small":         {{"methods of Big", 1, "b"}, {"methods of Small", 1, "c"}},
 	} {
-		r := &recorder{TB: t}
-		if Check(r, limits); !strings.Contains(r.errors, want) || want == "" && r.errors != "" {
-			t.Errorf("%+v: got %q, want %q", limits, r.errors, want)
+		f := &failures{TB: t}
+		Check(f, Limits{Types: []Type{{Name: "Big", Methods: 1}}, Raises: raises})
+		if got := strings.Join(f.texts, "; "); (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("%v: got %q, want %q", raises, got, want)
 		}
 	}
 }

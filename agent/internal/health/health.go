@@ -1,4 +1,12 @@
-package agent
+// Package health answers an outer load balancer that asks whether this node takes
+// connections of a port that is published with mode local:
+//
+//	GET /health/PORT[/PROTOCOL][?address=NAME]
+//
+// with 200 when a replica here is ready, 503 when none is, 404 when no such
+// port is published. The answer is the data path's own: both are made of the
+// same View.
+package health
 
 import (
 	"encoding/json"
@@ -10,17 +18,14 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Health answers an outer load balancer that asks whether this node takes
-// connections of a port that is published with mode local:
-//
-//	GET /health/PORT[/PROTOCOL][?address=NAME]
-//
-// with 200 when a replica here is ready, 503 when none is, 404 when no such
-// port is published. The answer is the data path's own: both are made of the
-// same View.
-const healthPattern = "GET /health/{port}/{protocol}"
+// Register adds the question to a server. view returns nil while the node has none.
+func Register(mux *http.ServeMux, view func() *spec.View) {
+	handle := func(w http.ResponseWriter, r *http.Request) { answer(w, r, view()) }
+	mux.HandleFunc("GET /health/{port}/{protocol}", handle)
+	mux.HandleFunc("GET /health/{port}", handle)
+}
 
-func (a *Agent) health(w http.ResponseWriter, r *http.Request) {
+func answer(w http.ResponseWriter, r *http.Request, v *spec.View) {
 	protocol := r.PathValue("protocol")
 	if protocol == "" {
 		protocol = spec.TCP
@@ -31,10 +36,8 @@ func (a *Agent) health(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	n, ok := 0, false
-	if m := a.current(); m != nil {
-		if v := m.data.View(); v != nil {
-			n, ok = ingress.HealthAt(v, r.URL.Query().Get("address"), uint16(port), protocol)
-		}
+	if v != nil {
+		n, ok = ingress.HealthAt(v, r.URL.Query().Get("address"), uint16(port), protocol)
 	}
 	if !ok {
 		http.Error(w, fmt.Sprintf("port %d/%s is not published with mode %s", port, protocol, spec.PortLocal), http.StatusNotFound)
