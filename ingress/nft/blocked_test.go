@@ -106,10 +106,12 @@ func TestBlocked(t *testing.T) {
 
 func TestLegacyDrops(t *testing.T) {
 	for rules, want := range map[string]bool{
-		"-P INPUT ACCEPT\n-P FORWARD DROP\n":                                                                 true,
-		"-A FORWARD -m comment --comment last -j REJECT\n":                                                   true,
-		"-A FORWARD -o sho+ -j ACCEPT\n-A FORWARD -s 192.0.2.9 -j DROP\n":                                    true,
-		"-A FORWARD -o sho+ -m conntrack --ctstate ESTABLISHED -j ACCEPT\n-A FORWARD -s 192.0.2.9 -j DROP\n": false,
+		"-P INPUT ACCEPT\n-P FORWARD DROP\n":                                                                      true,
+		"-A FORWARD -m comment --comment last -j REJECT\n":                                                        true,
+		"-A FORWARD -o sho+ -j ACCEPT\n-A FORWARD -s 192.0.2.9 -j DROP\n":                                         true,
+		"-A FORWARD -o sho+ -m conntrack --ctstate ESTABLISHED -j ACCEPT\n-A FORWARD -s 192.0.2.9 -j DROP\n":      false,
+		"-A FORWARD -o sho+ -m state --state ESTABLISHED -j ACCEPT\n-A FORWARD -s 192.0.2.9 -j DROP\n":            false,
+		"-A FORWARD -o sho+ -m conntrack --ctstate DNAT,ESTABLISHED -j ACCEPT\n-A FORWARD -s 192.0.2.9 -j DROP\n": true,
 		"-P FORWARD ACCEPT\n": false,
 		"-P FORWARD DROP\n-N DOCKER-USER\n-A DOCKER-USER -i sho+ -j ACCEPT\n":    false,
 		"-P FORWARD DROP\n-N DOCKER-USER\n-A DOCKER-USER -i docker0 -j ACCEPT\n": true,
