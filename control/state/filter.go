@@ -18,7 +18,7 @@ type filter struct {
 	applies func(*servicePlan) bool
 	// bars reports whether the node must not take the task. It is asked for each node and task, so it is quick.
 	bars func(candidate) bool
-	// why says so of one node, as the end of "node2, which …". It may be nil.
+	// why says so of one node, as the end of "node2, which …", or with size of "node2, which has …". It may be nil.
 	why func(candidate) string
 	// sum says so of all nodes that it bars, for svc ps, and gives the way out. A reason without a way out comes last,
 	// and never alone. If sum is nil, the filter is left out, because the planner has words of its own for it.
@@ -150,11 +150,14 @@ func (p *planner) refusal(sv *servicePlan, n *node) string {
 		if reasons == nil {
 			continue
 		}
-		why := filters[reasons[0]].why(c)
-		for _, k := range reasons[1:] {
-			why += " and " + strings.TrimPrefix(filters[k].why(c), "has ")
+		var whys []string
+		for _, k := range reasons {
+			whys = append(whys, filters[k].why(c))
 		}
-		return why
+		if filters[reasons[0]].size {
+			return "has " + strings.Join(whys, " and ")
+		}
+		return whys[0]
 	}
 	return "is busy with a move of one of the volumes"
 }

@@ -128,7 +128,7 @@ func reserves(name string, of func(reservation) int64, format func(int64) string
 		name: name, size: true,
 		applies: func(sv *servicePlan) bool { return sv.need() != reservation{} },
 		bars:    func(c candidate) bool { return of(c.sv.need()) > of(c.free()) },
-		why:     func(c candidate) string { return "has " + tooLittle(group{c}) },
+		why:     func(c candidate) string { return tooLittle(group{c}) },
 		sum: func(g group) (string, string) {
 			return g.has(tooLittle(g)), "add a node, or reserve less with " + less(g[0].sv.v.Spec.Name)
 		},
