@@ -45,7 +45,8 @@ func TestNothingElse(t *testing.T) {
 	names := []string{DevVXLAN, DevOut, DevTask, DevEgress, DevTemp, TableOverlay, TableVIP, TableIngress, TableEgress, TableMembers, TablePublish, LabelOverlay, LabelVIP}
 	numbers := []string{"Priority", "Prio", "Protocol", "Table", "Mark"}
 	files := 0
-	for _, dir := range []string{"overlay", "vip", "ingress", "dataplane", "agent", "trace", "internal/kernel/nft", "internal/kernel/nl", "internal/diagnosis/walk"} {
+	parts, _ := fs.Glob(os.DirFS(repo), "internal/feature/*/onnode")
+	for _, dir := range append(parts, []string{"overlay", "vip", "ingress", "dataplane", "agent", "trace", "internal/node", "internal/kernel/nft", "internal/kernel/nl", "internal/diagnosis/walk"}...) {
 		err := filepath.WalkDir(repo+dir, func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "test/") {
 				return err

@@ -16,16 +16,15 @@ const (
 // portable are the packages that the commands outside of linuxPackages may depend on. They build for macOS and Windows.
 var portable = []string{
 	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
-	"./internal/feature/mesh/waytext",
-	"./internal/base/defaults", "./internal/base/levels", "./internal/feature/mesh/distance", "./internal/base/durable", "./internal/diagnosis/findings", "./internal/feature/images/imagecheck", "./internal/base/msgio", "./internal/feature/images/registryauth",
-	"./internal/kernel/reserved", "./internal/base/sleep", "./internal/base/textfile", "./internal/feature/routes/certpem", "./internal/feature/users/access",
-	"./internal/diagnosis/advice", "./internal/feature/upgrade/earlier/...",
-	"./internal/kernel/machine", "./internal/base/sorted", "./internal/diagnosis/cause/...", "./internal/diagnosis/problems", "./internal/diagnosis/prose",
-	"./control/...", "./ipam", "./internal/base/eventlog", // for snapshots
-	"./internal/feature/routes/routing", "./internal/feature/users/calls", "./internal/base/ownnames", "./internal/feature/volumes/volumehome",
-	"./internal/feature/routes/routeopt", "./internal/feature/routes/traefik", "./internal/feature/routes/htpasswd",
-	"./internal/feature/multicast", "./reconcile/...", // for trace
-	"./internal/feature/backends", // for the managers
+	"./internal/base/...", "./internal/kernel/machine", "./internal/kernel/reserved",
+	"./internal/diagnosis/advice", "./internal/diagnosis/cause/...", "./internal/diagnosis/findings",
+	"./internal/diagnosis/problems", "./internal/diagnosis/prose",
+	feature + "images/imagecheck", feature + "images/registryauth", feature + "mesh/distance", feature + "mesh/waytext",
+	feature + "routes/certpem", feature + "routes/htpasswd", feature + "routes/routeopt", feature + "routes/routing",
+	feature + "routes/traefik", feature + "upgrade/...", feature + "users/access", feature + "users/calls",
+	feature + "volumes/volumehome",
+	"./control/...", "./internal/leader/...", onLeader, feature + "backends", "./ipam", // for snapshots
+	feature + "multicast", "./reconcile/...", // for trace
 }
 
 // TestCommands checks the layers of the command line, with the files that a build for Windows would use. What only

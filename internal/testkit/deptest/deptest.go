@@ -13,16 +13,17 @@ const Module = "github.com/shoalnet/shoal"
 // A Rule keeps the packages that From matches from importing what To matches,
 // unless one of Except matches the importer. Patterns are paths relative to
 // Module for our own packages, import paths for others; "..." at the end takes
-// everything below, too.
+// everything below, too, and "*" stands for one folder.
 type Rule struct {
 	From, To string
 	Except   []string
 	Allow    []string // imports that To matches, and that are allowed all the same
+	Across   bool     // it doesn't apply within one feature
 	Why      string
 }
 
 // Rules are all there are.
-var Rules = []Rule{
+var Rules = slices.Concat(byFolder(), []Rule{
 	{From: "...", To: "./cmd/...", Except: []string{"./cmd/shoal/..."},
 		Why: "commands are for people; what two of them need goes into a package"},
 	{From: "...", To: "./integration", Why: "it holds tests only"},
@@ -41,39 +42,14 @@ var Rules = []Rule{
 	{From: "./stack/...", To: "./control/...", Why: "who deploys a stack is a user like any other: package client asks the managers"},
 	{From: "./ui", To: "./control/...", Why: "who looks at the page is a user like any other: package client asks the managers"},
 	{From: "./client", To: "./docker/...", Why: "client is for Shoal's own API; what speaks Docker's uses it"},
-	{From: "...", To: "./dataplane", Except: []string{"./agent/...", "./cmd/shoal/internal/linux/agentcmd", "./internal/tools/bench"},
+	{From: "...", To: "./dataplane", Except: []string{"./agent/...", "./internal/node/...", onNode,
+		"./cmd/shoal/internal/linux/agentcmd", "./internal/tools/bench"},
 		Why: "the data plane joins its planes; none of them knows it"},
 	{From: "./dataplane", To: "./control/...", Why: "the agent hands over what the managers said"},
-	{From: "./dataplane", To: "./internal/kernel/nl", Why: "the data plane works on a laptop: the kernel is behind interfaces"},
-	{From: "./dataplane", To: "./overlay/vxlan", Why: "only cmd/shoal picks implementations"},
-	{From: "./dataplane", To: "./vip/ipvs", Why: "only cmd/shoal picks implementations"},
-	{From: "./dataplane", To: "./vip/nft", Why: "only cmd/shoal picks implementations"},
-	{From: "./dataplane", To: "./ingress/nft", Why: "only cmd/shoal picks implementations"},
-	{From: "./dataplane", To: "./fastpath/tc", Why: "only cmd/shoal picks implementations"},
-	{From: "./dataplane", To: "./policy/nft", Why: "only cmd/shoal picks implementations"},
-	{From: "./agent/...", To: "./policy/nft", Why: "only cmd/shoal picks implementations"},
-	{From: "./agent/...", To: "./internal/kernel/nl", Why: "the agent works on a laptop: the kernel is behind interfaces"},
-	{From: "./agent/...", To: "./overlay/vxlan", Why: "only cmd/shoal picks implementations"},
-	{From: "./agent/...", To: "./vip/ipvs", Why: "only cmd/shoal picks implementations"},
-	{From: "./agent/...", To: "./vip/nft", Why: "only cmd/shoal picks implementations"},
-	{From: "./agent/...", To: "./ingress/nft", Why: "only cmd/shoal picks implementations"},
-	{From: "./agent/...", To: "./fastpath/tc", Why: "only cmd/shoal picks implementations"},
-	{From: "./agent/...", To: "./requests/kernel", Why: "only cmd/shoal picks implementations"},
-	{From: "./agent/...", To: "./internal/feature/routes/...", Allow: []string{"./internal/feature/routes/wire", "./internal/feature/routes/slots"},
-		Why: "only cmd/shoal picks implementations"},
 	{From: "./internal/feature/routes/server", To: "./...", Allow: []string{"./internal/feature/routes/wire", "./internal/feature/routes/routing", "./internal/base/sleep", "./spec",
 		"./internal/feature/routes/routeopt", "./internal/feature/routes/htpasswd"},
 		Why: "the proxy faces the Internet, and knows only what its agent sends"},
-	{From: "./agent/...", To: "./internal/feature/names/process", Why: "only cmd/shoal picks implementations"},
-	{From: "./agent/...", To: "./internal/feature/floating/announce/host", Why: "only cmd/shoal picks implementations"},
 	{From: "./internal/feature/floating/election", To: "./...", Why: "the election is pure: the agent tells it all that it needs"},
-	{From: "./agent/...", To: "./flows/conntrack", Why: "only cmd/shoal picks implementations"},
-
-	// The agent's parts: package agent introduces them to each other.
-	{From: "./agent/internal/...", To: "./agent", Why: "a part declares what it needs, and never sees the whole agent"},
-	agentPart("...", []string{"./agent/internal/nodeapi", "./agent/internal/tasknode"}),
-	agentPart("nodeapi", nil, "runner", "images", "kernel", "mover", "backup"),
-	agentPart("tasknode", nil, "runner"),
 
 	// Siblings: the agent introduces them to each other.
 	sibling("./overlay/...", "./vip/..."), sibling("./overlay/...", "./ingress/..."), sibling("./overlay/...", "./dns/..."),
@@ -91,7 +67,6 @@ var Rules = []Rule{
 		"./internal/feature/routes/onleader/dnschallenge"}, Why: "dns hides miekg/dns"},
 	{From: "...", To: "github.com/mholt/acmez/v3/acme", Except: []string{"./internal/feature/routes/onleader/routecerts"},
 		Why: "only the leader orders certificates"},
-	{From: "./control/internal/...", To: "./control", Why: "a part of the manager declares what it needs in its Config"},
 	{From: "...", To: "github.com/hashicorp/raft", Except: []string{"./control"}, Why: "control hides raft"},
 	{From: "...", To: "crypto/tls", Except: []string{"./peer", "./ui", "./internal/feature/routes/certpem", "./internal/feature/routes/server",
 		"./internal/feature/routes/onleader/routecerts",
@@ -113,27 +88,14 @@ var Rules = []Rule{
 		Why: "only compat compares exported names"},
 	{From: "./internal/tools/compat", To: "./...", Why: "the checker must build when what it checks doesn't"},
 	{From: "...", To: "testing", Why: "no test code in the binary"},
-}
+})
 
 // kernel are the packages that speak netlink.
-var kernel = []string{"./internal/feature/backends/nft", "./internal/feature/multicast/nft", "./internal/feature/routes/slots/nft", "./lab", "./internal/kernel/nl", "./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc", "./internal/kernel/nft/...", "./internal/diagnosis/walk", "./flows/conntrack", "./requests/kernel",
-	"./internal/feature/floating/announce/host", "./internal/feature/lan/host", "./internal/feature/mesh/process"}
-
-// agentShared are the packages below agent/internal that every part may import.
-var agentShared = []string{
-	"apierr", "assignment", "checksum", "disk", "doctor", "identity", "journal", "listen", "metrics", "ownnet", "usage",
-	"wake",
-}
-
-// agentPart keeps a part of the agent from importing other parts than the shared ones and those named.
-func agentPart(part string, except []string, also ...string) Rule {
-	const dir = "./agent/internal/"
-	r := Rule{From: dir + part, To: dir + "...", Except: except,
-		Why: "a part of the agent declares what it needs in its Config, and agent/parts.go connects it"}
-	for _, name := range slices.Concat(agentShared, also) {
-		r.Allow = append(r.Allow, dir+name)
-	}
-	return r
+var kernel = []string{
+	"./internal/kernel/nl", "./internal/kernel/nft/...", "./internal/diagnosis/walk", "./lab",
+	"./overlay/vxlan", "./vip/internal/...", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./policy/nft", "./fastpath/tc",
+	"./flows/conntrack", "./requests/kernel",
+	feature + "*/nft", feature + "*/*/nft", feature + "*/host", feature + "*/*/host", feature + "mesh/process",
 }
 
 func sibling(from, to string) Rule {
@@ -146,7 +108,7 @@ func Broken(from, to string) []Rule {
 	from, to = short(from), short(to)
 	var out []Rule
 	for _, r := range Rules {
-		if !match(r.From, from) || !match(r.To, to) {
+		if !match(r.From, from) || !match(r.To, to) || r.Across && featureOf(from) == featureOf(to) {
 			continue
 		}
 		excepted := false
@@ -175,8 +137,14 @@ func short(path string) string {
 }
 
 func match(pattern, path string) bool {
-	if below, ok := strings.CutSuffix(pattern, "..."); ok {
-		return strings.HasPrefix(path+"/", below)
+	want, have := strings.Split(pattern, "/"), strings.Split(path, "/")
+	for i, folder := range want {
+		if folder == "..." {
+			return true
+		}
+		if i == len(have) || folder != "*" && folder != have[i] {
+			return false
+		}
 	}
-	return pattern == path
+	return len(want) == len(have)
 }

@@ -57,6 +57,14 @@ func TestBroken(t *testing.T) {
 		{"agent/internal/paths", "internal/node/doctor", false},
 		{"agent/internal/nodeapi", "agent/internal/runner", false},
 		{"agent/internal/nodeapi", "agent/internal/manager", true},
+		{"internal/feature/lan/onnode", "internal/feature/mesh/onnode", true},
+		{"internal/feature/routes/onnode/proxy", "internal/feature/routes/onnode/certs", false},
+		{"internal/feature/lan/onnode", "internal/feature/lan/host", true},
+		{"internal/feature/lan/onnode", "internal/leader", true},
+		{"internal/feature/lan/onleader", "internal/feature/mesh/onleader", true},
+		{"internal/feature/lan/onleader", "control", true},
+		{"control", "internal/feature/lan/onleader", false},
+		{"internal/base/sleep", "internal/feature/mesh", true},
 	} {
 		if got := len(Broken(Module+"/"+c.from, Module+"/"+c.to)) > 0; got != c.broken {
 			t.Errorf("Broken(%s, %s) = %v, want %v", c.from, c.to, got, c.broken)
