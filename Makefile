@@ -150,7 +150,7 @@ scale: ## 1,000 agents with 10,000 services on this machine; writes their part o
 generate: ## code from the .proto files, docs/commands.md from the help texts, and the imports in docs/ARCHITECTURE.md
 	go run ./internal/tools/genproto api shoal/v1/shoal.proto
 	go test -count 1 ./cmd/shoal -run '^TestReference$$' -write-reference
-	go test -count 1 ./internal/testkit/deptest -run '^TestArchitecture$$' -write-imports
+	go test -count 1 ./internal/testkit/deptest -run '^Test(Architecture|Features)$$' -write-imports
 
 ebpf: ## the program of fastpath/tc from its C source
 	@scripts/setup ebpf

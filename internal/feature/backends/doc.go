@@ -11,5 +11,16 @@
 // The overlay routes a stand-in to the egress link. This package's plane has the translation in the host's namespace,
 // where a second entry of conntrack holds it. The host's rules that keep tasks from agents apply after it.
 //
-// Package nft below has the kernel's table.
+// # Map
+//
+//   - nft: the translation of stand-ins, in the host's namespace
+//   - onnode: checks the servers of the services on a node's networks
+//   - onleader: looks names up, checks servers, and ends handovers
+//
+// Elsewhere: spec/outside.go, api/outside.go, control/state/outside.go, dataplane/outside.go,
+// agent/internal/checks/backends.go, integration/backends_test.go.
+//
+// Feature level: 19.
+//
+// Manual: docs/backends.md.
 package backends

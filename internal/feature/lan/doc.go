@@ -6,4 +6,16 @@
 //
 // The kernel doesn't let a parent talk to its own macvlan devices. So the node has one more of them on each parent, the
 // gate. It answers no ARP, which would draw the node's traffic to it. Both sides have permanent neighbours instead.
+//
+// # Map
+//
+//   - host: the devices and probes, with netlink and packet sockets
+//   - onnode: reports the devices that can be parents, and the addresses that other machines have
+//   - onleader: stores those reports, and config-only networks
+//
+// Elsewhere: spec/lan.go, api/lan.go, control/state/lan*.go, dataplane/lan.go, integration/lan_test.go.
+//
+// Feature level: 19.
+//
+// Manual: docs/lan.md.
 package lan

@@ -10,4 +10,19 @@
 // caller's addresses, and its answer those of the other end. Then both send to these, which opens ordinary NATs.
 //
 // A pair without traffic sleeps, and costs neither packets nor time.
+//
+// # Map
+//
+//   - process: the mesh's process, with its device and both kinds of WireGuard
+//   - udp: its UDP sockets
+//   - distance: the timers between distant nodes, and the estimate of a pair's round trip and loss
+//   - waytext: the words for ways, which node ls, doctor, trace and the page share
+//   - onnode: starts the process, tells it of the nodes, and moves a node into the mesh
+//   - onleader: turns the mesh on, and keeps the ways that nodes report
+//
+// Elsewhere: spec/mesh*.go, api/mesh.go, control/state/mesh.go, gossip/echo.go, lab/site.go, integration/mesh*_test.go.
+//
+// Feature level: 20.
+//
+// Manual: docs/mesh.md.
 package mesh

@@ -8,5 +8,14 @@
 // the load balancers and the rules of package policy never see them. The copying therefore checks the source address
 // itself, and applies the rules of services on each member's node ([Admission]).
 //
-// Package nft below this one has the kernel's table.
+// # Map
+//
+//   - nft: copies the packets, at the devices' ingress
+//   - onnode: reads which groups the tasks have joined
+//
+// Elsewhere: spec/multicast.go, integration/multicast_test.go.
+//
+// Feature level: 18.
+//
+// Manual: docs/multicast.md.
 package multicast

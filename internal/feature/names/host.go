@@ -1,5 +1,3 @@
-// Package names has what an agent and its name server share: the set of served tasks, the changes of the cluster's
-// names, and the messages that carry both.
 package names
 
 import (

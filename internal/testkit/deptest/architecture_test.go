@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-var writeImports = flag.Bool("write-imports", false, "write the column of imports in docs/ARCHITECTURE.md")
+var writeImports = flag.Bool("write-imports", false, "write the features and the column of imports in docs/ARCHITECTURE.md")
 
 const (
 	top         = "../../.."
@@ -20,34 +20,45 @@ const (
 
 // TestArchitecture checks the last column of the table of packages against the source, or writes it.
 func TestArchitecture(t *testing.T) {
+	rewrite(t, tableHeader, func(rows []string) []string {
+		for i, row := range rows {
+			cells := strings.Split(strings.Trim(row, "| "), " | ")
+			if len(cells) < 2 {
+				t.Fatalf("this row lacks its package or its contents: %s", row)
+			}
+			imports := importsOf(t, cells[0])
+			if rows[i] = "| " + cells[0] + " | " + cells[1] + " | " + imports + " |"; rows[i] != row && !*writeImports {
+				t.Errorf("docs/ARCHITECTURE.md is out of date: %s imports %s. Run 'make generate', or only "+
+					"'go test ./internal/testkit/deptest -run TestArchitecture -write-imports'", cells[0], imports)
+			}
+		}
+		return rows
+	})
+}
+
+// rewrite passes the rows of a table in docs/ARCHITECTURE.md to change. With -write-imports it saves the result.
+func rewrite(t *testing.T, header string, change func(rows []string) []string) {
+	t.Helper()
 	path := filepath.Join(top, "docs/ARCHITECTURE.md")
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, found := strings.Cut(string(page), tableHeader)
+	before, rest, found := strings.Cut(string(page), header)
 	if !found {
-		t.Fatalf("%s has no table that begins with\n%s", path, tableHeader)
+		t.Fatalf("%s has no table that begins with\n%s", path, header)
 	}
-	table, _, _ := strings.Cut(rest, "\n\n")
-	rows := strings.Split(table, "\n")
-	for i, row := range rows {
-		cells := strings.Split(strings.Trim(row, "| "), " | ")
-		if len(cells) < 2 {
-			t.Fatalf("this row lacks its package or its contents: %s", row)
-		}
-		imports := importsOf(t, cells[0])
-		if rows[i] = "| " + cells[0] + " | " + cells[1] + " | " + imports + " |"; rows[i] != row && !*writeImports {
-			t.Errorf("docs/ARCHITECTURE.md is out of date: %s imports %s. Run 'make generate', or only "+
-				"'go test ./internal/testkit/deptest -run TestArchitecture -write-imports'", cells[0], imports)
-		}
-	}
+	table, after, _ := strings.Cut(rest, "\n\n")
+	table = strings.Join(change(strings.Split(table, "\n")), "\n")
 	if *writeImports {
-		if err := os.WriteFile(path, []byte(strings.Replace(string(page), table, strings.Join(rows, "\n"), 1)), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(before+header+table+"\n\n"+after), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
+
+// folderOf matches the folders that stand for all of their packages in the column of imports.
+var folderOf = regexp.MustCompile(`^internal/(feature/\w+|base|kernel|diagnosis|node|leader)`)
 
 // importsOf returns the cell of imports for a cell of packages, in which "…" stands for all packages of a folder.
 func importsOf(t *testing.T, cell string) string {
@@ -79,6 +90,11 @@ func importsOf(t *testing.T, cell string) string {
 	})
 	if len(imports) == 0 {
 		return "–"
+	}
+	for i, to := range imports {
+		if m := folderOf.FindStringSubmatch(to); m != nil {
+			imports[i] = m[1]
+		}
 	}
 	slices.Sort(imports)
 	return strings.Join(slices.Compact(imports), ", ")

@@ -1,0 +1,21 @@
+// Package volumes keeps replicas with their data, moves and backs up that data, and keeps to one writer.
+//
+// # Map
+//
+//   - treesync: copies a directory tree in rounds that send only the changed blocks
+//   - inodeflags: the flags of chattr, and the removal of files that they protect
+//   - volumehome: chooses the node for a command that names a volume
+//   - onnode/mover: reports a node's volumes, does its part of a move, and gets images before a stop
+//   - onnode/backup: exports a volume as it is at one moment
+//   - onnode/plugins: reports a node's volume plugins
+//   - onnode/writers: renews the leases of single writers, and finds services that should be one
+//   - onleader: takes the nodes' lists, and hands out the steps of moves
+//   - onleader/leases: grants leases, and ends those that have run out
+//
+// Elsewhere: spec/volume*.go, spec/writer.go, control/state/volume*.go, control/state/writers.go, runtime/volume,
+// cmd/shoal/internal/volumecmd, integration/volume*_test.go, integration/data*_test.go.
+//
+// Feature level: 8, 10, 14 and 22.
+//
+// Manual: docs/volumes.md, docs/backup.md, docs/single-writer.md.
+package volumes

@@ -1,0 +1,99 @@
+package deptest
+
+import (
+	"fmt"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const featureHeader = "| feature | what it does | feature level | manual |\n|---|---|---|---|\n"
+
+var (
+	mapEntry  = regexp.MustCompile(`(?m)^  - ([\w/]+): `)
+	firstLine = regexp.MustCompile(`^Package \w+ (.+?)\.(?: |$)`)
+)
+
+// TestFeatures checks each feature's doc.go against the tree, and the table of features against these, or writes it.
+func TestFeatures(t *testing.T) {
+	dirs, err := filepath.Glob(filepath.Join(top, feature, "*"))
+	if err != nil || len(dirs) == 0 {
+		t.Fatalf("found no features: %v", err)
+	}
+	var rows []string
+	for _, dir := range dirs {
+		rows = append(rows, featureRow(t, dir))
+	}
+	rewrite(t, featureHeader, func(old []string) []string {
+		if !slices.Equal(old, rows) && !*writeImports {
+			t.Error("the table of features in docs/ARCHITECTURE.md is out of date: run 'make generate'")
+		}
+		return rows
+	})
+}
+
+// featureRow checks the map of a feature, and returns its row.
+func featureRow(t *testing.T, dir string) string {
+	t.Helper()
+	name := filepath.Base(dir)
+	f, err := parser.ParseFile(token.NewFileSet(), filepath.Join(dir, "doc.go"), nil, parser.ParseComments)
+	if err != nil {
+		t.Fatalf("feature %s needs a doc.go like the others': %v", name, err)
+	}
+	doc := f.Doc.Text()
+	var listed []string
+	for _, m := range mapEntry.FindAllStringSubmatch(doc, -1) {
+		listed = append(listed, m[1])
+	}
+	if has := packagesBelow(t, dir); !slices.Equal(slices.Sorted(slices.Values(listed)), has) {
+		t.Errorf("the map of feature %s lists %v, and its folder has %v", name, listed, has)
+	}
+	paragraph := func(label string) string {
+		_, rest, found := strings.Cut(doc, "\n"+label+": ")
+		if !found {
+			t.Errorf("the map of feature %s lacks %q", name, label)
+		}
+		rest, _, _ = strings.Cut(rest, "\n\n")
+		return strings.TrimSuffix(strings.Join(strings.Fields(rest), " "), ".")
+	}
+	pages := strings.Split(paragraph("Manual"), ", ")
+	for _, pattern := range append(strings.Split(paragraph("Elsewhere"), ", "), pages...) {
+		if found, _ := filepath.Glob(filepath.Join(top, pattern)); len(found) == 0 {
+			t.Errorf("the map of feature %s names %s, which doesn't exist", name, pattern)
+		}
+	}
+	for i, page := range pages {
+		pages[i] = fmt.Sprintf("[%s](%[1]s)", filepath.Base(page))
+	}
+	does := firstLine.FindStringSubmatch(strings.Join(strings.Fields(doc), " "))
+	if does == nil {
+		t.Fatalf("the doc.go of feature %s doesn't begin with what it does", name)
+	}
+	return fmt.Sprintf("| [`%s`](../internal/feature/%[1]s/doc.go) | %s | %s | %s |",
+		name, does[1], paragraph("Feature level"), strings.Join(pages, ", "))
+}
+
+// packagesBelow returns the sorted folders below dir that have Go files.
+func packagesBelow(t *testing.T, dir string) (out []string) {
+	t.Helper()
+	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Name() == "testdata" {
+			return fs.SkipDir
+		}
+		if folder := filepath.Dir(path); folder != "." && filepath.Ext(path) == ".go" {
+			out = append(out, folder)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
