@@ -189,7 +189,7 @@ func (v *voting) isReady(id string) bool {
 	return v.ready[id]
 }
 
-// add notes whom keepVoters adds now; empty: nobody.
+// add notes whom Lead adds now; empty: nobody.
 func (v *voting) add(id string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
