@@ -19,6 +19,7 @@ type farCluster struct {
 	*cluster
 	at     func(int) netip.AddrPort
 	worst  atomic.Int32 // liveness that any node has had of another
+	waking atomic.Bool  // packets within a site wait for their way
 	agents atomic.Bool  // machines respond also without their agents
 }
 
@@ -47,9 +48,18 @@ func inFarClusters(t *testing.T, test func(*testing.T, *farCluster)) {
 }
 
 func (c *farCluster) form(large bool) {
+	c.start(large)
+	time.Sleep(30 * time.Second) // each pair is measured
+	c.worst.Store(0)
+}
+
+func (c *farCluster) start(large bool) {
 	site := func(a netip.AddrPort) byte { return (a.Addr().As4()[3] + 1) / 2 }
 	var packets time.Duration
 	c.net.SetWay(func(from, to netip.AddrPort) (time.Duration, float64) {
+		if site(from) == site(to) && c.waking.Load() {
+			return 30 * time.Millisecond, 0
+		}
 		if site(from) == site(to) {
 			return time.Millisecond, 0
 		}
@@ -81,8 +91,6 @@ func (c *farCluster) form(large bool) {
 		n.Join(addrPorts(c.at(1)))
 	}
 	c.eventually(5*time.Second, "the cluster forms", c.agreed)
-	time.Sleep(30 * time.Second) // each pair is measured
-	c.worst.Store(0)
 }
 
 // await returns the time until a node holds another in a state.
@@ -118,6 +126,23 @@ func TestDeathInTheMesh(t *testing.T) {
 		t.Logf("suspect after %s nearby and %s far away, dead after %s", near, far, dead)
 		if near > 800*time.Millisecond || far > 3*time.Second || dead < 8*time.Second || dead > 11*time.Second {
 			t.Error("want half a second, two and nine")
+		}
+	})
+}
+
+// TestNewPartnersAreMeasuredAtOnce: a partner whose first answer was late counts as far until further ones come.
+// Its death would cost requests for seconds.
+func TestNewPartnersAreMeasuredAtOnce(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := &farCluster{cluster: newCluster(t, Tuning{}), at: meshAddr}
+		c.waking.Store(true)
+		time.AfterFunc(400*time.Millisecond, func() { c.waking.Store(false) })
+		c.start(true)
+		time.Sleep(time.Second)
+		for node, other := range map[int]int{1: 2, 2: 1, 3: 4, 4: 3} {
+			if c.node(node).Distances().Far(nodeID(other)) {
+				t.Errorf("node %d takes node %d of its own site for far", node, other)
+			}
 		}
 	})
 }

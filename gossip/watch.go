@@ -15,6 +15,8 @@ import (
 const (
 	// ringPings bounds the pings of successors in a round. More successors take turns.
 	ringPings = 4
+	// measurePings bounds the pings in a round that measure new partners in the mesh.
+	measurePings = 16
 	// deadAfter is how many pings in a row a partner must miss to be dead: as long as
 	// memberlist's suspicion lasts.
 	deadAfter = 12
@@ -93,6 +95,14 @@ func (g *Gossip) choose(w *watcher, scope *Scope) {
 	for range min(ringPings, len(ids)) {
 		w.turn = (w.turn + 1) % len(ids)
 		g.doubt(ids[w.turn])
+	}
+	// Partners in the mesh count as far until they are measured, so their death would be noticed late.
+	left := measurePings
+	for id, p := range g.partners {
+		if m := g.members[id]; left > 0 && m.up && !p.asked && !m.gauge.Measured() && g.Distances().meshed(m) {
+			p.doubted = true
+			left--
+		}
 	}
 	if w.rounds++; w.rounds%sweepRounds != 0 {
 		return

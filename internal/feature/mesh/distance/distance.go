@@ -69,6 +69,9 @@ func (g *Gauge) Answered(trip time.Duration, lost int) {
 	g.loss -= g.loss / lossWindow
 }
 
+// Measured reports whether the answers tell how far the other node is. The first ones may have waited for their way.
+func (g *Gauge) Measured() bool { return !g.Far() || g.count >= len(g.trips) }
+
 // RoundTrip returns the median of the last round trips, so that a single late answer changes nothing.
 func (g *Gauge) RoundTrip() time.Duration {
 	if g.count == 0 {
