@@ -5,10 +5,12 @@ import (
 	"net"
 	"net/netip"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/lab"
 )
 
 // echoConn is a connection from a task's namespace to the echo port of a service. It needs no agent.
@@ -53,7 +55,17 @@ func (c *echoConn) echo(size int) {
 			c.Fatalf("the connection to %s answers with %d bytes: %v", c.conn.RemoteAddr(), len(line), err)
 		}
 	}
-	if err := c.askByUDP(c.netns, c.to, slow(20*time.Second)); err != nil {
+	tries := 1
+	if slices.ContainsFunc(c.Sites, func(r lab.Router) bool { return r.Loss > 0 }) {
+		tries = 5 // the lab itself loses one exchange in 25
+	}
+	var err error
+	for range tries {
+		if err = c.askByUDP(c.netns, c.to, slow(20*time.Second)/time.Duration(tries)); err == nil {
+			break
+		}
+	}
+	if err != nil {
 		c.Fatalf("UDP to %s: %v", c.to, err)
 	}
 }
