@@ -124,7 +124,8 @@ func TestDeathInTheMesh(t *testing.T) {
 		far := near + c.await(3, 2, "suspect")
 		dead := far + c.await(1, 2, "dead")
 		t.Logf("suspect after %s nearby and %s far away, dead after %s", near, far, dead)
-		if near > 800*time.Millisecond || far > 3*time.Second || dead < 8*time.Second || dead > 11*time.Second {
+		// A hint that is lost costs the far node one more round.
+		if near > 800*time.Millisecond || far > 3500*time.Millisecond || dead < 8*time.Second || dead > 11*time.Second {
 			t.Error("want half a second, two and nine")
 		}
 	})

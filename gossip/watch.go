@@ -185,7 +185,9 @@ func (g *Gossip) missed(scope *Scope, id string, m *member) []outgoing {
 			g.log.Warn("node is dead", "node", id)
 		}
 	}
-	if m.fails != l.suspect && m.fails != l.accuse && m.fails != l.dead-1 { // hints get lost, too
+	// Hints get lost, too. In the mesh that is common, and the next one is seconds away.
+	again := g.Distances().meshed(m) && m.fails > l.suspect && m.fails <= l.suspect+2
+	if m.fails != l.suspect && !again && m.fails != l.accuse && m.fails != l.dead-1 {
 		return nil
 	}
 	return g.hints(scope, id)
