@@ -106,12 +106,7 @@ func (k *Keeper) Lead(ctx context.Context) {
 	clear(k.reached)
 	k.mu.Unlock()
 	news := make(chan struct{}, 1)
-	wake := func() {
-		select {
-		case news <- struct{}{}:
-		default:
-		}
-	}
+	wake := func() { leader.Wake(news) }
 	t := &term{Keeper: k, checks: backends.NewChecker(k.cfg.Network.Dial, wake), names: newNames(k.cfg.Network.Lookup, wake)}
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -60,7 +59,7 @@ func NewSteps(h *leader.Host) *Steps { return &Steps{h: h, nodes: map[string]pro
 func (s *Steps) Hear(n spec.Node, r *shoalv1.ReportRequest) {
 	p := progress{applied: r.GetApplied()}
 	for id, why := range r.GetEncryptingWaits() {
-		if why = strings.ToValidUTF8(why[:min(len(why), maxWait)], ""); len(p.waits) == maxWaits || len(id) > spec.IDLen {
+		if why = leader.Clip(why, maxWait); len(p.waits) == maxWaits || len(id) > spec.IDLen {
 			p.rest = why
 			continue
 		}

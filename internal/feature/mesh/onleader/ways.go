@@ -5,7 +5,6 @@ package onleader
 import (
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -71,7 +70,7 @@ func (b *Board) Hear(_ spec.Node, r *shoalv1.ReportRequest) {
 	}
 }
 
-func clip(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxText)], "") }
+func clip(s string) string { return leader.Clip(s, maxText) }
 
 func (b *Board) of(n spec.Node) report {
 	b.mu.Lock()
