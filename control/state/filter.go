@@ -131,7 +131,7 @@ func (c candidate) reasons(among func(*filter) bool) []int {
 		return nil
 	}
 	if first := filters[all[0]]; first.size || first.unlessSmall {
-		if small := c.barring(func(f *filter) bool { return f.size }); len(small) > 0 {
+		if small := slices.DeleteFunc(slices.Clone(all), func(k int) bool { return !filters[k].size }); len(small) > 0 {
 			return small
 		}
 	}

@@ -43,25 +43,25 @@ var filters = []filter{
 	{
 		name: "down", status: true, unlessSmall: true,
 		bars: func(c candidate) bool { return c.node().Status == spec.NodeDown },
-		why:  says("is down"),
+		why:  statusOf,
 		sum:  func(g group) (string, string) { return g.is("down"), "start " + g.who() },
 	},
 	{
 		name: "not reported", status: true,
 		bars: func(c candidate) bool { return c.node().Status != spec.NodeReady },
-		why:  says("is down"),
+		why:  statusOf,
 		sum:  func(g group) (string, string) { return g.has("not reported yet"), "check the agent on " + g.who() },
 	},
 	{
 		name: "drained", status: true,
 		bars: func(c candidate) bool { return c.node().Availability == spec.AvailabilityDrain },
-		why:  says("is drained"),
+		why:  statusOf,
 		sum:  func(g group) (string, string) { return g.is("drained"), "run " + advice.ActivateNode.For(g.one()) },
 	},
 	{
 		name: "paused", status: true,
 		bars: func(c candidate) bool { return c.node().Availability != spec.AvailabilityActive },
-		why:  says("is paused"),
+		why:  statusOf,
 		sum:  func(g group) (string, string) { return g.is("paused"), "run " + advice.ActivateNode.For(g.one()) },
 	},
 	{
@@ -107,6 +107,8 @@ var filters = []filter{
 	reserves("memory", func(r reservation) int64 { return r.memory }, func(n int64) string { return units.BytesSize(float64(n)) },
 		func(service string) string { return advice.ReserveLessMemory.For(service) }),
 }
+
+func statusOf(c candidate) string { return unavailable(c.node()) }
 
 func says(why string) func(candidate) string { return func(candidate) string { return why } }
 

@@ -43,7 +43,7 @@ func (p *planner) promise(sv *servicePlan, i int) {
 		sv.here[i]++
 	}
 	if p.reserved != nil {
-		p.reserved[i].add(reservationOf(sv.v.Spec.Task.Resources))
+		p.reserved[i].add(sv.need())
 	}
 }
 

@@ -269,7 +269,7 @@ func (p *planner) unfit(plans []*servicePlan, n *node) string {
 		if !p.takes(sv, i) {
 			return fmt.Sprintf("service %s can't run on %s, which %s", sv.v.Spec.Name, n.Name, p.refusal(sv, n))
 		}
-		if need := reservationOf(sv.v.Spec.Task.Resources); need != (reservation{}) {
+		if need := sv.need(); need != (reservation{}) {
 			p.reserved[i].add(need)
 			promised.add(need)
 		}
