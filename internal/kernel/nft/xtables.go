@@ -97,10 +97,16 @@ func matchPorts(p *Packet, info []byte) (bool, error) {
 	return p.hasPorts() && found != (info[47] != 0), nil
 }
 
-// matchConntrack reads xt_conntrack_mtinfo2 and 3, if they ask only for the state.
+// conntrackStates reads xt_conntrack_mtinfo2 and 3. ok is false unless they ask only for the state.
+func conntrackStates(info []byte) (mask uint16, inverted, ok bool) {
+	const byState, alias = 1, 1 << 13
+	return native.Uint16(info[150:]), native.Uint16(info[148:])&byState != 0, native.Uint16(info[146:])&^alias == byState
+}
+
 func matchConntrack(p *Packet, info []byte) (bool, error) {
-	const byState, alias, snat, dnat, untracked = 1, 1 << 13, 1 << 6, 1 << 7, 1 << 8
-	if native.Uint16(info[146:])&^alias != byState {
+	const snat, dnat, untracked = 1 << 6, 1 << 7, 1 << 8
+	mask, inverted, ok := conntrackStates(info)
+	if !ok {
 		return false, errUnknown
 	}
 	state := uint16(p.state())
@@ -113,12 +119,11 @@ func matchConntrack(p *Packet, info []byte) (bool, error) {
 	if p.Untracked {
 		state = untracked
 	}
-	return (native.Uint16(info[150:])&state != 0) != (native.Uint16(info[148:])&byState != 0), nil
+	return (mask&state != 0) != inverted, nil
 }
 
 // xtStates returns a match of iptables that asks only for states of conntrack, in the words of nft(8); else "".
 func xtStates(name string, info []byte) string {
-	const byState, alias = 1, 1 << 13
 	text, names := "ct state ", []string{"invalid", "established", "related", "new", 6: "untracked"}
 	var mask uint32
 	switch {
@@ -126,9 +131,13 @@ func xtStates(name string, info []byte) string {
 		return ""
 	case name == "state":
 		mask = native.Uint32(info)
-	case name == "conntrack" && native.Uint16(info[146:])&^alias == byState:
-		mask, names = uint32(native.Uint16(info[150:])), append(names[:6], "snat", "dnat", "untracked")
-		if native.Uint16(info[148:])&byState != 0 {
+	case name == "conntrack":
+		asked, inverted, ok := conntrackStates(info)
+		if !ok {
+			return ""
+		}
+		mask, names = uint32(asked), append(names[:6], "snat", "dnat", "untracked")
+		if inverted {
 			text += "!= "
 		}
 	default:
