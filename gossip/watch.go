@@ -99,7 +99,7 @@ func (g *Gossip) choose(w *watcher, scope *Scope) {
 	// Partners in the mesh count as far until they are measured, so their death would be noticed late.
 	left := measurePings
 	for id, p := range g.partners {
-		if m := g.members[id]; left > 0 && m.up && !p.asked && !m.gauge.Measured() && g.Distances().meshed(m) {
+		if m := g.members[id]; left > 0 && m.up && !p.asked && g.Distances().meshed(m) && !m.gauge.Measured() {
 			p.doubted = true
 			left--
 		}

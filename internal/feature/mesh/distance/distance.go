@@ -70,7 +70,7 @@ func (g *Gauge) Answered(trip time.Duration, lost int) {
 }
 
 // Measured reports whether the answers tell how far the other node is. The first ones may have waited for their way.
-func (g *Gauge) Measured() bool { return !g.Far() || g.count >= len(g.trips) }
+func (g *Gauge) Measured() bool { return g.count >= len(g.trips) || !g.Far() }
 
 // RoundTrip returns the median of the last round trips, so that a single late answer changes nothing.
 func (g *Gauge) RoundTrip() time.Duration {
