@@ -235,7 +235,7 @@ func client(dial func(ctx context.Context, network, addr string) (net.Conn, erro
 		DisableCompression: true,
 		// A peer that vanished without a word is found out even while a
 		// stream is silent.
-		HTTP2:           &http.HTTP2Config{SendPingTimeout: 3 * time.Second, PingTimeout: 3 * time.Second},
+		HTTP2:           &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
 		IdleConnTimeout: 30 * time.Second,
 	}}
 }

@@ -14,6 +14,9 @@ import (
 // machineSilence is how long the other machine's kernel may be silent on a patient connection.
 const machineSilence = 4 * time.Second
 
+// meshIdle is how long such a connection in the mesh waits before a keepalive. A resting node hears of its leader sooner.
+const meshIdle = 12 * time.Second
+
 // PatientManagers is Managers for workers. Its connections end within seconds if a manager's
 // machine is gone, but outlast a busy process at either end. If a thousand workers connected again
 // because the leader is slow, their handshakes would keep it slow.
@@ -41,10 +44,10 @@ func (p *Peer) PatientManagers() *http.Client {
 // watchMachine has the kernel end a connection after machineSilence, idle or not (tcp(7)). In the mesh it outlasts the
 // repair of its way.
 func watchMachine(c *net.TCPConn) error {
-	silence := machineSilence
+	silence, idle := machineSilence, machineSilence/2
 	if meshed(c) {
-		silence = distance.Dead
+		silence, idle = distance.Dead, meshIdle
 	}
 	return errors.Join(setUserTimeout(c, silence),
-		c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: machineSilence / 2, Interval: time.Second}))
+		c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idle, Interval: time.Second}))
 }

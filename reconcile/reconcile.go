@@ -32,6 +32,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/reconcile/objects"
 )
 
@@ -347,7 +348,11 @@ func (l *Loop[W, H]) Run(ctx context.Context) {
 			}
 		case <-timer.C:
 		}
-		timer.Reset(l.pass(ctx))
+		wait := l.pass(ctx)
+		if wait == l.opt.Period {
+			wait = sleep.UntilBeat(wait)
+		}
+		timer.Reset(wait)
 	}
 }
 

@@ -28,8 +28,9 @@ const (
 
 // Options are the settings under deploy.x-shoal, which are also flags of 'shoal svc create'. No label sets them.
 var Options = []string{
-	"affinity", "backends", "canary", "canary-auto", "egress", "lb", "on-missing-volume", "prefer", "publish", "single-writer",
-	"stable-addresses", "weight-label", "writer-lease",
+	"affinity", "auto-rebalance", "backend-check", "backend-constraints", "backends",
+	"canary", "canary-auto", "egress", "lb", "on-missing-volume", "prefer", "publish",
+	"single-writer", "stable-addresses", "weight-label", "writer-lease",
 }
 
 // Label returns an error if a label is meant to set something, and doesn't. It returns a warning for other labels

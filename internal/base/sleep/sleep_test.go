@@ -21,3 +21,17 @@ func TestFor(t *testing.T) {
 		}
 	})
 }
+
+func TestBeat(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
+		start := time.Now()
+		time.Sleep(300 * time.Millisecond)
+		if Beat(t.Context(), time.Second); time.Since(start) != time.Second {
+			t.Errorf("the first beat came after %v", time.Since(start))
+		}
+		time.Sleep(time.Second - time.Millisecond)
+		if Beat(t.Context(), time.Second); time.Since(start) != 3*time.Second {
+			t.Errorf("the beat after one that was very near came after %v", time.Since(start))
+		}
+	})
+}

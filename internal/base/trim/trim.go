@@ -42,7 +42,7 @@ func (h heap) due(before heap) bool {
 
 // Run trims the heap whenever that is due, until ctx ends.
 func Run(ctx context.Context) {
-	for before := read(); sleep.For(ctx, every); {
+	for before := read(); sleep.Beat(ctx, every); {
 		now := read()
 		if now.due(before) {
 			debug.FreeOSMemory()
