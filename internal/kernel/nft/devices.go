@@ -54,10 +54,12 @@ func (k *Rules) atDevice(point, device string) (out []place) {
 	return out
 }
 
-// DeviceChain names a chain at a point of a device; "" if there is none.
+// DeviceChain names a chain at a point of a device; "" if there is none. That of plain TCP doesn't count.
 func (k *Rules) DeviceChain(point, device string) string {
-	if at := k.atDevice(point, device); at != nil {
-		return chainName(at[0].t.Name, at[0].c.Name)
+	for _, at := range k.atDevice(point, device) {
+		if !strings.HasPrefix(at.t.Name, "shoal") || !strings.HasSuffix(at.t.Name, reserved.TablePlain) {
+			return chainName(at.t.Name, at.c.Name)
+		}
 	}
 	return ""
 }

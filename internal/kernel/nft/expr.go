@@ -100,6 +100,16 @@ func (e StoreAddr6) raw() (string, []netlink.Attribute) {
 	}
 }
 
+// Forward sends a packet out by the device whose index is in a register. google/nftables lacks it.
+type Forward struct {
+	expr.Any // none
+	Reg      uint32
+}
+
+func (e Forward) raw() (string, []netlink.Attribute) {
+	return "fwd", []netlink.Attribute{{Type: unix.NFTA_FWD_SREG_DEV, Data: be32(e.Reg)}}
+}
+
 // masqPorts is a masquerade to the ports from that in register min to that in
 // register max. google/nftables writes either the ports or the flags, and without
 // these the kernel ignores the ports.

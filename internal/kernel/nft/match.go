@@ -36,6 +36,9 @@ const (
 	VerdictAccept = 1
 )
 
+// DynsetDelete is NFT_DYNSET_OP_DELETE of linux/netfilter/nf_tables.h.
+const DynsetDelete = 2
+
 // Verdicts.
 var (
 	Accept  = Of(&expr.Verdict{Kind: expr.VerdictAccept})

@@ -32,19 +32,23 @@ func (k *Rules) Len() (n int) {
 	return n
 }
 
-// Meter names a chain of a hook that has to see each packet of a UDP flow over IPv4; "" if there is
+// Meter names a chain of a hook that has to see each packet of a UDP flow; "" if there is
 // none. Such a chain decides by rate, amount, chance, size or content, or gives packets to a program.
 // The other end of the flow can be anybody: of p, only this end's address and the destination port count.
 // Rules that only count or log are no meters, and nor are Shoal's.
-func (k *Rules) Meter(point string, p *Packet) string {
-	for _, at := range k.at(point, false) {
+func (k *Rules) Meter(point string, p *Packet) string { return k.meter(point, p, false) }
+
+// meter is Meter. With changers it also finds a chain that marks or changes all packets alike.
+func (k *Rules) meter(point string, p *Packet, changers bool) string {
+	for _, at := range k.at(point, p.v6()) {
 		ours := func(h reserved.Hook) bool {
 			return h.Where == reserved.Host && strings.HasSuffix(at.t.Name, h.Table) && at.c.Name == h.Chain && at.c.Prio == h.Prio
 		}
 		if at.c.Type == reserved.NAT || slices.ContainsFunc(reserved.Hooks, ours) {
 			continue
 		}
-		m := metering{evaluation: evaluation{rules: k, table: at.t, base: at.c, p: p, d: &Decision{}}, seen: map[*KernelChain]bool{}}
+		m := metering{evaluation: evaluation{rules: k, table: at.t, base: at.c, p: p, d: &Decision{}}, seen: map[*KernelChain]bool{},
+			changers: changers}
 		if m.walk(at.c, false); m.found != nil {
 			return chainName(at.t.Name, m.found.Name)
 		}
@@ -55,8 +59,9 @@ func (k *Rules) Meter(point string, p *Packet) string {
 // metering follows all ways that a flow's packets can take from one base chain.
 type metering struct {
 	evaluation
-	seen  map[*KernelChain]bool // true: behind a meter
-	found *KernelChain
+	seen     map[*KernelChain]bool // true: behind a meter
+	found    *KernelChain
+	changers bool
 }
 
 // walk reports whether a chain accepts or drops all packets. metered: a meter has led there.
@@ -71,7 +76,7 @@ func (m *metering) walk(c *KernelChain, metered bool) (ends bool) {
 			continue
 		}
 		to, isGoto := m.table.Chains[m.to], m.to != "" && m.code == unix.NFT_GOTO
-		if o.hands || (o.meters || metered) && (o.acts || o.verdict != none || isGoto) {
+		if o.hands || o.acts && m.changers || (o.meters || metered) && (o.acts || o.verdict != none || isGoto) {
 			m.found = c
 		}
 		if m.found != nil {
@@ -156,6 +161,9 @@ func (m *metering) ofOtherEnd(data []byte) bool {
 	other := uint32(16) // offset of the destination
 	if m.p.IIF != "" {
 		other = 12
+	}
+	if m.p.v6() {
+		other = map[uint32]uint32{12: 8, 16: 24}[other]
 	}
 	base, at := u32of(Attr(data, unix.NFTA_PAYLOAD_BASE)), u32of(Attr(data, unix.NFTA_PAYLOAD_OFFSET))
 	return base == unix.NFT_PAYLOAD_NETWORK_HEADER && at == other || base == unix.NFT_PAYLOAD_TRANSPORT_HEADER && at == 0

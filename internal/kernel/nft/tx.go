@@ -65,9 +65,11 @@ func (t *Tx) in(typ uint16, name string) []netlink.Attribute {
 }
 
 // AddTable adds the table, or keeps it, no longer dormant.
-func (t *Tx) AddTable() {
+func (t *Tx) AddTable() { t.addTable(0) }
+
+func (t *Tx) addTable(flags uint32) {
 	t.add(unix.NFT_MSG_NEWTABLE, netlink.Create, netlink.Attribute{Type: unix.NFTA_TABLE_NAME, Data: zero(t.table)},
-		netlink.Attribute{Type: unix.NFTA_TABLE_FLAGS, Data: be32(0)})
+		netlink.Attribute{Type: unix.NFTA_TABLE_FLAGS, Data: be32(flags)})
 }
 
 // DelTable deletes the table with all that is in it.
@@ -243,10 +245,12 @@ func (t *Tx) DelRule(chain string, handle uint64) {
 }
 
 // Commit sends the transaction. An empty one succeeds.
-func (t *Tx) Commit() error {
+func (t *Tx) Commit() error { return t.commit(t.send) }
+
+func (t *Tx) commit(send func() error) error {
 	err := t.err
 	if err == nil && len(t.msgs) > 0 {
-		err = t.send()
+		err = send()
 	}
 	if err != nil {
 		return fmt.Errorf("write nftables table %s: %w", t.table, err)
@@ -265,6 +269,10 @@ func (t *Tx) send() error {
 	if err := errors.Join(c.SetWriteBuffer(32<<20), c.SetReadBuffer(4<<20)); err != nil {
 		return err
 	}
+	return t.sendBy(c)
+}
+
+func (t *Tx) sendBy(c *netlink.Conn) error {
 	_ = c.SetOption(netlink.CapAcknowledge, true) // errors don't repeat the messages
 	// The kernel answers what fails, and this, in order: the first answer tells.
 	t.msgs[len(t.msgs)-1].Header.Flags |= netlink.Acknowledge
@@ -274,7 +282,7 @@ func (t *Tx) send() error {
 	if _, err := c.SendMessages(batch); err != nil {
 		return err
 	}
-	_, err = c.Receive()
+	_, err := c.Receive()
 	return err
 }
 

@@ -59,6 +59,13 @@ func Do(name string, fn func() error) error {
 		return err
 	}
 	defer target.Close()
+	return enter(target, name, fn)
+}
+
+// DoIn is Do for an open namespace.
+func DoIn(target netns.NsHandle, fn func() error) error { return enter(target, target.String(), fn) }
+
+func enter(target netns.NsHandle, name string, fn func() error) error {
 	return onThread(func() (bool, error) {
 		origin, err := netns.Get()
 		if err != nil {

@@ -29,6 +29,46 @@ func SetChecksumOffload(dev string, on bool) error {
 	return nil
 }
 
+// SetFeatures switches those features of a device in the thread's namespace that it can change, and that chosen
+// selects. Their names differ between kernels.
+func SetFeatures(dev string, on bool, chosen func(name string) bool) error {
+	e, err := ethtool.NewEthtool()
+	if err != nil {
+		return fmt.Errorf("set the offloads of %s: %w", dev, err)
+	}
+	defer e.Close()
+	have, err := e.FeaturesWithState(dev)
+	if err != nil {
+		return fmt.Errorf("read the offloads of %s: %w", dev, err)
+	}
+	want := map[string]bool{}
+	for name, state := range have {
+		if state.Available && chosen(name) {
+			want[name] = on
+		}
+	}
+	if err := e.Change(dev, want); err != nil {
+		return fmt.Errorf("set the offloads of %s: %w", dev, err)
+	}
+	return nil
+}
+
+// TunnelOffload tells whether a device of the thread's namespace can split the large packets of a tunnel, and whether it does.
+func TunnelOffload(dev string) (ethtool.FeatureState, error) {
+	const feature = "tx-udp_tnl-segmentation"
+	e, err := ethtool.NewEthtool()
+	if err != nil {
+		return ethtool.FeatureState{}, err
+	}
+	defer e.Close()
+	features, err := e.FeaturesWithState(dev)
+	state, known := features[feature]
+	if err == nil && !known {
+		err = fmt.Errorf("device %s doesn't know %s", dev, feature)
+	}
+	return state, err
+}
+
 // NoOffload reports whether [SetNoOffload] has marked a device. The mark is a limit of one segment for a packet. So
 // Shoal finds its own setting in a list of devices, and leaves alone what an operator has set by ethtool.
 func NoOffload(l netlink.Link) bool { return l.Attrs().GSOMaxSegs == 1 }

@@ -47,15 +47,15 @@ func unread(msg []byte, maxIdle time.Duration) bool {
 	if msg[diagState] == tcpSynRecv {
 		return true
 	}
-	attrs, err := vnl.ParseRouteAttrAsMap(msg[sizeofDiagMsg:])
-	raw := attrs[diagInfo].Value
-	var info unix.TCPInfo
-	if err != nil || len(raw) < int(unsafe.Offsetof(info.Data_segs_out)+unsafe.Sizeof(info.Data_segs_out)) {
-		return false
-	}
-	order := binary.NativeEndian
-	sent := order.Uint32(raw[unsafe.Offsetof(info.Data_segs_out):])
-	received := order.Uint64(raw[unsafe.Offsetof(info.Bytes_received):])
-	idle := time.Duration(order.Uint32(raw[unsafe.Offsetof(info.Last_data_recv):])) * time.Millisecond
-	return sent == 0 && idle < maxIdle && (received == 0 || order.Uint32(msg[diagRecvQueue:]) > 0)
+	info, ok := tcpInfoOf(msg)
+	idle := time.Duration(info.Last_data_recv) * time.Millisecond
+	return ok && info.Data_segs_out == 0 && idle < maxIdle &&
+		(info.Bytes_received == 0 || binary.NativeEndian.Uint32(msg[diagRecvQueue:]) > 0)
+}
+
+// tcpInfoOf returns the struct tcp_info that follows a struct inet_diag_msg.
+func tcpInfoOf(msg []byte) (info unix.TCPInfo, ok bool) {
+	attrs, err := vnl.ParseRouteAttrAsMap(msg[min(len(msg), sizeofDiagMsg):])
+	n := copy(unsafe.Slice((*byte)(unsafe.Pointer(&info)), unix.SizeofTCPInfo), attrs[diagInfo].Value)
+	return info, err == nil && n >= int(unsafe.Offsetof(info.Data_segs_out)+unsafe.Sizeof(info.Data_segs_out))
 }

@@ -11,5 +11,7 @@ var (
 	NoBackend = Hook{Host, TableBackends, "untranslated", Filter, Prerouting, -90,
 		"drops other packets to stand-in addresses"}
 	BackendInside = Hook{Host, TableBackends, "forward", Filter, Forward, 0,
-		"refuses a backend whose address leads into a network"}
+		"refuses a backend whose address leads into a network, and a port that a backend lacks"}
+	BackendHere = Hook{Host, TableBackends, "input", NAT, Input, 96,
+		"gives connections to a backend on this node the node's address"}
 )

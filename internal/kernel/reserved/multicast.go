@@ -1,5 +1,11 @@
 package reserved
 
+import "net/netip"
+
+// GroupRoutes lead multicast and broadcast to a task's first network that carries them, also if its default route has
+// another, or if it has none.
+var GroupRoutes = []netip.Prefix{netip.MustParsePrefix("224.0.0.0/4"), netip.MustParsePrefix("255.255.255.255/32")}
+
 // TableMulticast is the table of family netdev in the namespace of a network that carries multicast.
 const TableMulticast = "shoal-multicast"
 

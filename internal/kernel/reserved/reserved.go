@@ -55,7 +55,7 @@ var (
 	// Package overlay/vxlan.
 	Source    = Hook{Network, TableOverlay, "source", Filter, Prerouting, -450, "drops what a task sends with an address that is not its own, before fragments are joined"}
 	Entry     = Hook{Network, TableOverlay, "entry", Filter, Prerouting, -151, "drops what other nodes send with an address that is not of the network"}
-	Inside    = Hook{Network, TableOverlay, "forward", Filter, Forward, 0, "forwards within the network, and between tasks and the egress link"}
+	Inside    = Hook{Network, TableOverlay, "forward", Filter, Forward, 0, "forwards within the network, and between tasks or backends' clients and the egress link"}
 	Self      = Hook{Network, TableOverlay, "self", Filter, Input, 200, "drops what says to the namespace itself that a packet was too big, after IPVS"}
 	WayOut    = Hook{Network, TableOverlay, "way-out", NAT, Postrouting, 100, "gives packets to the outside the address of the egress link"}
 	Leak      = Hook{Network, TableOverlay, "leak", Filter, Postrouting, 300, "drops what would leave with a task's own address"}
@@ -69,6 +69,9 @@ var (
 	RawOut    = Hook{Host, TableMembers, "untracked-out", Filter, Output, -300, "keeps VXLAN out of conntrack"}
 	DNS       = Hook{Task, TableTask, "output", NAT, Output, -110, "sends DNS queries to the name server's socket (with NAT only)"}
 	DNSPorts  = Hook{Task, TableTask, "name-server", Filter, Output, -300, "sends DNS queries to the name server's socket and back, without conntrack"}
+
+	Asked    = Hook{Task, TableTask, "asked", Filter, Input, 0, "remembers clients that send UDP by a network without the default route (on a LAN)"}
+	Answered = Hook{Task, TableTask, "answers", Route, Output, -350, "gives the answers to these clients the address that they have asked, and so its route"}
 
 	// Package policy/nft.
 	Policy = Hook{Network, TablePolicy, "policy", Filter, Prerouting, -90, "refuses connections that no rule of their services allows, after NAT"}
@@ -148,11 +151,11 @@ var (
 )
 
 // Hooks lists all of them.
-var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Policy,
+var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Asked, Answered, Policy,
 	Balance, Refuse, Hairpin, TakeOver, Choose, Chosen, IPVSErrors, FromIPVS, Show, Shown, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, SourcePorts, SourcePortsOut,
-	ProxySource, ProxySlots, Copy,
-	ToBackend, NoBackend, BackendInside,
-	MeshIn, MeshOut, MeshThrough, ToKernel, FromKernel,
+	ProxySource, ProxySlots, Copy, Outer,
+	ToBackend, NoBackend, BackendInside, BackendHere,
+	MeshIn, MeshSource, MeshOut, MeshThrough, ToKernel, FromKernel,
 	Witness, Floating, Answers, Prompts, AliasIn, AliasLeak, EgressGuard, EgressSource}
 
 // nftables tables. Those of the host begin with the instance's name.
@@ -200,7 +203,7 @@ const (
 const (
 	FastPath         = "shoal-fast" // and a digest: name of its filters
 	FastPathPriority = 1
-	// NoBypass ends that name where a network's programs at the egress don't lead to the host bypass.
+	// NoBypass ends that name where a network's programs don't lead to the host bypass.
 	NoBypass = "-rules"
 	// SocketMaps and a digest is the name of the maps that the next agent adopts.
 	SocketMaps = "shoal_s"
@@ -279,6 +282,9 @@ var Values = []Value{
 	{"tcx link", Host, "shoal_learn, shoal_receive", "eBPF programs of the host bypass on the underlay's device, while the agent runs"},
 	{"tc_index", Host, fmt.Sprintf("%#x", IndexBypass), "VXLAN packets that the host bypass learns from"},
 	{"tc_index", Network, fmt.Sprintf("%#x", IndexRules), "and a generation of rules: packets from which the fast path learns what these allow"},
+	{"tc_index", Network, fmt.Sprintf("%#x", IndexMerge), "packets of the host bypass that pass the next device to be merged"},
+	{"device", Network, DevPlain, "veth to the programs of plain TCP, while the agent runs"},
+	{"device", Host, DevPlainHost, "veth from these programs to the node's cards"},
 	{"device", Host, DevWireGuard + "*", "WireGuard device for encrypted networks, by generation of keys"},
 	{"device", Host, DevRouted + ", " + DevRoutedEnd,
 		"veth pair with the floating addresses that a routing daemon or a command announces"},
@@ -289,10 +295,11 @@ var Values = []Value{
 	{"address", Host, spec.EncryptedPrefix6, "the same on an underlay of IPv6, for networks that were encrypted later"},
 	{"device", Host, DevMesh, "the mesh: a WireGuard or TUN device"},
 	{"address", Host, spec.MeshPrefix, "nodes in the mesh"},
+	{"address", Host, MeshTasks, "and a node's number: its tasks in the mesh"},
 	{"address", Host, MeshLoop, "stand for nodes whose packets the kernel's WireGuard gives to the mesh's process"},
 	{"routing table", Host, uint32(TableMeshFormer), "leads packets from this node's address in the mesh to nodes that aren't in it yet"},
 	{"rule priority", Host, RuleMeshFormer, "leads them to that table"},
-	{"route protocol", Host, ProtoMesh, "the routes of the mesh"},
+	{"route protocol", Host, ProtoMesh, "the routes of the mesh, also in the table local"},
 	{"address", Network, ProxyAddr, "source of the proxy's connections to replicas"},
 	{"address", Network, ProxyAddr6, "the same on a network without IPv4"},
 	{"user", Host, ProxyUser, "the proxy, and its sockets"},
@@ -306,7 +313,8 @@ var Values = []Value{
 	{"mark", Network, MarkCounted, "a bit of connections that IPVS counts for least-conn"},
 	{"address", Network, fmt.Sprint(StandIns, ", ", StandIns6), "stand for clients in the table of IPVS"},
 	{"mark", Network, spec.NodeMarkBase, "and a node's number: connections to published ports that entered by the node; 0: by this one"},
-	{"mark", Network, MarkBypass, "and 1 to 4: packets between two programs of the host bypass; 5: answers in a connection that only the programs know"},
+	{"mark", Network, MarkBypass, "and 1 to 4: packets between two programs of the host bypass; 5: answers in a connection that only the programs know; " +
+		"6 to 11: packets to and from plain TCP"},
 	{"conntrack zone", Network, 1, "to 16382: connections that entered by the node of this number"},
 	{"routing table", Network, TableReplies, "and a node's number: replies to connections that entered by the node"},
 	{"rule priority", Network, RuleReplies, "leads replies to the node's routing table"},

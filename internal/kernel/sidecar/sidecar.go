@@ -63,7 +63,7 @@ func (k Kind) Sockets() (sockets []string) {
 // Start starts a process in a working directory. It returns the socket, which accepts connections at once. The
 // process's arguments are the command, the socket and args.
 func (k Kind) Start(dir string, args ...string) (socket string, err error) {
-	if err := os.MkdirAll(k.RunDir, 0o700); err != nil {
+	if err := k.MakeDir(); err != nil {
 		return "", err
 	}
 	socket = filepath.Join(k.RunDir, strconv.FormatInt(time.Now().UnixMicro(), 36))
@@ -211,4 +211,14 @@ func (k Kind) kill(match func(socket string) bool) error {
 		}
 	}
 	return err
+}
+
+// MakeDir creates the directory of the sockets, in place of a file that has its name.
+func (k Kind) MakeDir() error {
+	if is, err := os.Stat(k.RunDir); err == nil && !is.IsDir() {
+		if err := os.Remove(k.RunDir); err != nil {
+			return err
+		}
+	}
+	return os.MkdirAll(k.RunDir, 0o700)
 }
