@@ -49,13 +49,13 @@ func CanaryCounts(c spec.CanaryCounts) *shoalv1.CanaryCounts {
 		return nil
 	}
 	return &shoalv1.CanaryCounts{Requests: c.Requests, Errors: c.Errors, Connections: c.Connections,
-		Refused: c.Refused, Failures: c.Failures}
+		Refused: c.Refused, Failures: c.Failures, Answered: c.Answered, Unanswered: c.Unanswered}
 }
 
 // ToCanaryCounts is the inverse of CanaryCounts.
 func ToCanaryCounts(c *shoalv1.CanaryCounts) spec.CanaryCounts {
 	return spec.CanaryCounts{Requests: c.GetRequests(), Errors: c.GetErrors(), Connections: c.GetConnections(),
-		Refused: c.GetRefused(), Failures: c.GetFailures()}
+		Refused: c.GetRefused(), Failures: c.GetFailures(), Answered: c.GetAnswered(), Unanswered: c.GetUnanswered()}
 }
 
 // CanaryRequest returns r as a message; nil of nil.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/spec"
@@ -60,12 +61,13 @@ func ToProxy(p *shoalv1.Proxy) spec.Proxy {
 func Issuer(i spec.Issuer) *shoalv1.Issuer {
 	return &shoalv1.Issuer{Directory: i.Directory, Email: i.Email, Roots: i.Roots, EabKeyId: i.EABKeyID,
 		EabSecret: i.EABSecret, DnsProvider: i.DNSProvider, DnsSecret: i.DNSSecret, DnsServer: i.DNSServer,
-		Challenge: i.Challenge}
+		Challenge: i.Challenge, DnsResolver: i.DNSResolver, DnsWaitMs: i.DNSWait.Milliseconds()}
 }
 
 // ToIssuer is the inverse of Issuer.
 func ToIssuer(i *shoalv1.Issuer) spec.Issuer {
 	return spec.Issuer{Directory: i.GetDirectory(), Email: i.GetEmail(), Roots: i.GetRoots(), EABKeyID: i.GetEabKeyId(),
 		EABSecret: i.GetEabSecret(), DNSProvider: i.GetDnsProvider(), DNSSecret: i.GetDnsSecret(),
-		DNSServer: i.GetDnsServer(), Challenge: i.GetChallenge()}
+		DNSServer: i.GetDnsServer(), Challenge: i.GetChallenge(), DNSResolver: i.GetDnsResolver(),
+		DNSWait: time.Duration(i.GetDnsWaitMs()) * time.Millisecond}
 }

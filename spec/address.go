@@ -30,8 +30,12 @@ const (
 	maxAddressConstraints = 64
 	maxAddressText        = 16 << 10         // bytes of an address's labels and constraints; every node gets them
 	maxFailoverAfter      = 10 * time.Second // well below the time for which a kernel keeps an address without its agent
-	maxInterfaceName      = 15               // IFNAMSIZ, without the NUL
+	maxCommandTimeout     = 30 * time.Minute
+	maxInterfaceName      = 15 // IFNAMSIZ, without the NUL
 )
+
+// DefaultCommandTimeout is the time for the program of AnnounceCommand, with all its tries.
+const DefaultCommandTimeout = 20 * time.Second
 
 // Address is a floating address: it belongs to the cluster, and moves between nodes. Its name and its IP addresses
 // never change, and services refer to it by its name.
@@ -47,6 +51,8 @@ type Address struct {
 	Constraints []string `json:"constraints,omitempty" level:"11"`
 	// FailoverAfter is how long a holder may be silent until another node takes the address; 0: as short as possible.
 	FailoverAfter time.Duration `json:"failover_after,omitempty" level:"17"`
+	// CommandTimeout is how long the program of AnnounceCommand may take; 0: DefaultCommandTimeout.
+	CommandTimeout time.Duration `json:"command_timeout,omitempty" level:"23"`
 	// MoveTo is the ID of the node that the last move named. Moves grows with each move.
 	MoveTo  string `json:"move_to,omitempty" level:"11"`
 	Moves   uint64 `json:"moves,omitempty" level:"11"`
@@ -126,6 +132,10 @@ func (a Address) validateAnnounce() error {
 		return fmt.Errorf("failover after %s: use up to %s, or 0 for as soon as possible", a.FailoverAfter, maxFailoverAfter)
 	case a.FailoverAfter > 0 && a.Announce == AnnounceRoute:
 		return errors.New("with announce route, the routing daemon has the time of a failover: use --failover-after 0")
+	case a.CommandTimeout != 0 && (a.CommandTimeout < time.Second || a.CommandTimeout > maxCommandTimeout):
+		return fmt.Errorf("command timeout %s: use 1s to %s, or 0 for %s", a.CommandTimeout, maxCommandTimeout, DefaultCommandTimeout)
+	case a.CommandTimeout != 0 && a.Announce != AnnounceCommand:
+		return errors.New("only announce command runs a program: use --command-timeout 0")
 	case len(a.Interface) > maxInterfaceName || strings.ContainsFunc(a.Interface, odd):
 		return fmt.Errorf("interface %q: use the name of a network device, like eth0", a.Interface)
 	}
@@ -168,6 +178,14 @@ func (s ServiceSpec) AddressNames() []string {
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
+}
+
+// ArrivesAt returns the IP addresses at which a floating address's packets arrive at this node.
+func (v *View) ArrivesAt(a Address) []netip.Addr {
+	if own, ok := v.Translated[a.ID]; ok {
+		return append(slices.Clip(a.Addrs), own)
+	}
+	return a.Addrs
 }
 
 // AddressNamed returns the floating address of a name, as Port.Floating and ServiceSpec.Egress have it.

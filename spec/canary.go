@@ -77,12 +77,15 @@ type CanaryCounts struct {
 	Connections uint64 `json:"connections,omitempty" level:"11"` // TCP connections that replicas accepted
 	Refused     uint64 `json:"refused,omitempty" level:"11"`     // those that they refused, reset or dropped
 	Failures    uint64 `json:"failures,omitempty" level:"11"`    // replicas that crashed or failed their health check
+	// Answered and Unanswered are samples of the connections: a replica has sent data, or has kept its client waiting.
+	Answered   uint64 `json:"answered,omitempty" level:"23"`
+	Unanswered uint64 `json:"unanswered,omitempty" level:"23"`
 }
 
 // Plus returns the sum of two counts.
 func (c CanaryCounts) Plus(o CanaryCounts) CanaryCounts {
 	return CanaryCounts{c.Requests + o.Requests, c.Errors + o.Errors, c.Connections + o.Connections,
-		c.Refused + o.Refused, c.Failures + o.Failures}
+		c.Refused + o.Refused, c.Failures + o.Failures, c.Answered + o.Answered, c.Unanswered + o.Unanswered}
 }
 
 // String returns the counts for people: "3 of 120 requests failed, 0 replicas failed".

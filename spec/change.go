@@ -41,7 +41,7 @@ func (v *View) Changes(was *View) Change {
 	}
 	if !slices.Equal(v.Peers, was.Peers) || !equal(v.Agents, was.Agents, func(a, b *netip.AddrPort) bool { return *a == *b }) ||
 		!slices.Equal(v.Entries, was.Entries) || !v.Labels.Equal(was.Labels) || !maps.Equal(v.Holders, was.Holders) ||
-		!maps.EqualFunc(v.Former, was.Former, slices.Equal) {
+		!maps.EqualFunc(v.Former, was.Former, slices.Equal) || !maps.Equal(v.Translated, was.Translated) {
 		c |= ChangedPeers
 	}
 	same := func(a, b *Network) bool { return a.ID == b.ID && a.Version == b.Version }
@@ -150,7 +150,7 @@ func differing[T any](a, b []T, order func(a, b *T) int, same func(a, b *T) bool
 func (s *Sandbox) equal(o *Sandbox) bool {
 	return s.Foreign == o.Foreign && s.Task == o.Task && s.Service == o.Service && s.Name == o.Name && s.Netns == o.Netns && s.DNSPort == o.DNSPort &&
 		s.Egress == o.Egress && s.Handover == o.Handover && s.NoLoopback6 == o.NoLoopback6 &&
-		s.Stopping == o.Stopping && s.Yielded == o.Yielded && s.OnLAN == o.OnLAN &&
+		s.Stopping == o.Stopping && s.Yielded == o.Yielded && s.OnLAN == o.OnLAN && maps.Equal(s.Sysctls, o.Sysctls) &&
 		slices.Equal(s.Ports, o.Ports) && equal(s.Attachments, o.Attachments, func(a, b *Attachment) bool {
 		return a.Network == b.Network && a.Iface == b.Iface && a.Joined == b.Joined && a.Leaving == b.Leaving && a.Fixed == b.Fixed && a.MAC == b.MAC && a.Service == b.Service &&
 			a.Tenure == b.Tenure &&

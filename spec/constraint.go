@@ -111,3 +111,11 @@ func (c Constraint) match(n Node, equal func(a, b string) bool) bool {
 	}
 	return equal(v, c.Value) == c.Equal
 }
+
+// Meets reports whether a node meets all of some valid constraints.
+func Meets(n *Node, constraints []string) bool {
+	return !slices.ContainsFunc(constraints, func(text string) bool {
+		c, err := ParseConstraint(text)
+		return err != nil || !c.Match(*n)
+	})
+}

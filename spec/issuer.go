@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Issuers that have a name.
@@ -34,6 +35,8 @@ const (
 	maxRoots     = 512 << 10
 )
 
+const maxDNSWait = time.Hour
+
 // Issuer says where the managers get the certificates of routes.
 type Issuer struct {
 	// Directory is the URL of an ACME directory, or IssuerCluster; empty: the default of the leader's agent.
@@ -47,8 +50,12 @@ type Issuer struct {
 	// DNSProvider sets the records of DNS challenges, with the credentials in the secret DNSSecret; empty: none does.
 	DNSProvider string `json:"dns_provider,omitempty" level:"17"`
 	DNSSecret   string `json:"dns_secret,omitempty" level:"17"`
-	// DNSServer is asked for zones and records, and gets the updates of DNSRFC2136; empty: the leader's resolver.
+	// DNSServer gets the updates of DNSRFC2136. Without DNSResolver it is asked before the leader's resolver.
 	DNSServer string `json:"dns_server,omitempty" level:"17"`
+	// DNSResolver is asked for aliases, zones and name servers.
+	DNSResolver string `json:"dns_resolver,omitempty" level:"23"`
+	// DNSWait is how long the leader waits for a record instead of asking name servers; 0: it asks them.
+	DNSWait time.Duration `json:"dns_wait,omitempty" level:"23"`
 	// Challenge is ChallengeDNS, or empty for HTTP wherever that is possible.
 	Challenge string `json:"challenge,omitempty" level:"17"`
 }
@@ -107,7 +114,7 @@ func (i Issuer) validateChallenges() error {
 		return fmt.Errorf("DNS provider %q is unknown: use rfc2136, cloudflare, command or none", i.DNSProvider)
 	case i.Challenge != "" && i.Challenge != ChallengeDNS:
 		return fmt.Errorf("challenge %q is unknown: use http or dns", i.Challenge)
-	case i.DNSProvider == "" && i.DNSSecret+i.DNSServer+i.Challenge != "":
+	case i.DNSProvider == "" && (i.DNSSecret+i.DNSServer+i.DNSResolver+i.Challenge != "" || i.DNSWait != 0):
 		return errors.New("DNS challenges need a provider: give --dns-provider")
 	case i.DNSProvider != "" && i.DNSProvider != DNSCommand && i.DNSSecret == "":
 		return fmt.Errorf("DNS provider %s needs credentials: name their secret with --dns-secret", i.DNSProvider)
@@ -115,6 +122,10 @@ func (i Issuer) validateChallenges() error {
 		return errors.New("DNS provider rfc2136 needs the server that takes the updates: give --dns-server")
 	case len(i.DNSServer) > maxDirectory || strings.ContainsAny(i.DNSServer, "/ "):
 		return fmt.Errorf("DNS server %.80q is not valid: use HOST or HOST:PORT", i.DNSServer)
+	case len(i.DNSResolver) > maxDirectory || strings.ContainsAny(i.DNSResolver, "/ ,"):
+		return fmt.Errorf("DNS resolver %.80q is not valid: use HOST or HOST:PORT", i.DNSResolver)
+	case i.DNSWait < 0 || i.DNSWait > maxDNSWait:
+		return fmt.Errorf("DNS wait %s is out of range: use up to %s, or 0 to ask the name servers", i.DNSWait, maxDNSWait)
 	}
 	return nil
 }
@@ -147,7 +158,7 @@ var privateDomains = []string{
 // PrivateHost reports whether public CAs refuse certificates for a host.
 func PrivateHost(host string) bool {
 	host = strings.TrimPrefix(host, "*.")
-	return !strings.Contains(host, ".") || slices.ContainsFunc(privateDomains, func(domain string) bool {
+	return !strings.Contains(host, ".") || strings.Contains(host, "_") || slices.ContainsFunc(privateDomains, func(domain string) bool {
 		return host == domain || strings.HasSuffix(host, "."+domain)
 	})
 }

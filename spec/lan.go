@@ -30,6 +30,16 @@ const (
 	OptIPVLANFlag  = "ipvlan_flag"
 )
 
+// OptSLAAC lets the tasks of a network on the LAN take IPv6 addresses and routes from its routers (RFC 4862).
+const OptSLAAC = "slaac"
+
+// SLAAC reports whether the network has that option.
+func (n Network) SLAAC() bool {
+	text, given := n.Options[OptSLAAC]
+	on, _ := strconv.ParseBool(text)
+	return on || given && text == ""
+}
+
 // ParentAuto stands for the device that has an address in one of the network's subnets. It is the default parent.
 const ParentAuto = "auto"
 
@@ -40,6 +50,7 @@ const LANBridge = "bridge"
 const (
 	MaxDevices       = 64 // that a node reports
 	MaxDeviceSubnets = 8
+	MaxNodeAddrs     = 64
 	maxParents       = 16
 	maxVLAN          = 4094
 )
@@ -153,6 +164,10 @@ func ValidateLANOptions(driver string, opts map[string]string) error {
 			err = validateParents(v)
 		case OptMacvlanMode, OptIPVLANMode, OptIPVLANFlag:
 			err = validateLANMode(driver, k, v)
+		case OptSLAAC:
+			if _, wrong := strconv.ParseBool(cmp.Or(v, "true")); wrong != nil {
+				err = fmt.Errorf("%.20q: use true or false", v)
+			}
 		case OptMTU, OptMTUDocker:
 			common[k] = v
 		case OptEncrypted:
@@ -164,7 +179,7 @@ func ValidateLANOptions(driver string, opts map[string]string) error {
 		case OptMulticast, OptMulticastRate:
 			err = errors.New("the LAN carries multicast itself, without a limit: omit the option")
 		default:
-			return fmt.Errorf("option %q is unknown: use %s, %s, %s or %s", k, OptParent, OptMTU, OptMacvlanMode, OptIPVLANFlag)
+			return fmt.Errorf("option %q is unknown: use %s, %s, %s, %s or %s", k, OptParent, OptMTU, OptSLAAC, OptMacvlanMode, OptIPVLANFlag)
 		}
 		if err != nil {
 			return fmt.Errorf("option %s: %w", k, err)

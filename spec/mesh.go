@@ -12,6 +12,15 @@ import (
 // LevelMesh is the feature level of the mesh.
 const LevelMesh = levels.Mesh
 
+// LevelIsolation is the feature level that can keep tasks from the programs of other hosts in the mesh.
+const LevelIsolation = levels.Isolation
+
+// Whether tasks are kept from the programs of other hosts. A mesh from before LevelIsolation has neither value, and doesn't.
+const (
+	IsolationOn  = "on"
+	IsolationOff = "off"
+)
+
 // MaxMeshEndpoints is how many addresses a node of the mesh can announce.
 const MaxMeshEndpoints = 8
 

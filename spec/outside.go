@@ -19,26 +19,51 @@ const LevelBackends = levels.Backends
 const (
 	MaxBackends     = 32 // of one service
 	MaxBackendAddrs = 16 // that one host name is followed to
+	MaxBackendPorts = 32 // of one backend
+	MaxBackendNodes = 16 // that connect to the backends of a service with constraints
 )
 
 // Backend is a server outside of the cluster, as its user names it.
 type Backend struct {
 	Host string     // in lower case; empty if Addr is set
 	Addr netip.Addr // invalid if Host is set
-	Port uint16
+	Port uint16     // the first one, which is checked
+	more string     // the others, each after a comma
 }
 
-// ParseBackend reads HOST:PORT, where HOST is a name or an address.
+// Ports returns all ports of the backend. If there are several, each leads to the same port of the server. A single one
+// gets the connections to all ports.
+func (b Backend) Ports() []uint16 {
+	out := []uint16{b.Port}
+	for _, text := range strings.Split(b.more, ",")[1:] {
+		n, _ := strconv.ParseUint(text, 10, 16) // ParseBackend has written it
+		out = append(out, uint16(n))
+	}
+	return out
+}
+
+// ParseBackend reads HOST:PORT or HOST:PORT,PORT…, where HOST is a name or an address.
 func ParseBackend(text string) (Backend, error) {
 	host, port, err := net.SplitHostPort(text)
 	if err != nil || host == "" {
 		return Backend{}, fmt.Errorf("backend %q: use HOST:PORT, like 192.0.2.7:5432, [2001:db8::7]:5432 or db.example.com:5432", text)
 	}
-	n, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || n == 0 {
-		return Backend{}, fmt.Errorf("backend %q: use a port from 1 to 65535", text)
+	var b Backend
+	if strings.Count(port, ",") >= MaxBackendPorts {
+		return Backend{}, fmt.Errorf("backend %.60q: use %d ports at most", text, MaxBackendPorts)
 	}
-	b := Backend{Port: uint16(n)}
+	for word := range strings.SplitSeq(port, ",") {
+		switch n, err := strconv.ParseUint(word, 10, 16); {
+		case err != nil || n == 0:
+			return Backend{}, fmt.Errorf("backend %q: use a port from 1 to 65535", text)
+		case slices.Contains(b.Ports(), uint16(n)):
+			return Backend{}, fmt.Errorf("backend %q: port %d is given twice", text, n)
+		case b.Port == 0:
+			b.Port = uint16(n)
+		default:
+			b.more += "," + strconv.FormatUint(n, 10)
+		}
+	}
 	if a, err := netip.ParseAddr(host); err == nil {
 		b.Addr = a.Unmap()
 		if err := CheckBackendAddr(b.Addr); err != nil {
@@ -68,9 +93,9 @@ func isHostName(name string) bool {
 // String returns the one spelling of a backend.
 func (b Backend) String() string {
 	if b.Host == "" {
-		return netip.AddrPortFrom(b.Addr, b.Port).String()
+		return netip.AddrPortFrom(b.Addr, b.Port).String() + b.more
 	}
-	return b.Host + ":" + strconv.Itoa(int(b.Port))
+	return b.Host + ":" + strconv.Itoa(int(b.Port)) + b.more
 }
 
 // noServers are the ranges that have no servers, though they count as global: "this network", the reserved IPv4
@@ -104,6 +129,15 @@ func (n *Node) HasAgentAt(at netip.AddrPort) bool {
 
 // HasBackends reports whether the service leads to servers outside of the cluster.
 func (s ServiceSpec) HasBackends() bool { return len(s.Backends) > 0 }
+
+// BackendsLevel returns the feature level that all nodes need for the spec's backends.
+func (s ServiceSpec) BackendsLevel() int {
+	several := slices.ContainsFunc(s.Backends, func(b string) bool { return strings.Contains(b, ",") })
+	if several || s.BackendCheck != "" || len(s.BackendConstraints) > 0 {
+		return levels.BackendOptions
+	}
+	return LevelBackends
+}
 
 // HasProgram reports whether the spec has an image or a command.
 func (s ServiceSpec) HasProgram() bool { return s.Task.Image != "" || len(s.Task.Command) > 0 }
@@ -169,7 +203,13 @@ func (s ServiceSpec) validateBackends() error {
 	case s.Task.StopGrace < 0:
 		return fmt.Errorf("stop grace period %s is negative", s.Task.StopGrace)
 	}
-	return ValidateBackends(s.Backends)
+	for _, c := range s.BackendConstraints {
+		if _, err := ParseConstraint(c); err != nil {
+			return fmt.Errorf("backend constraint: %w", err)
+		}
+	}
+	_, err := ParseBackendCheck(s.BackendCheck)
+	return errors.Join(err, ValidateBackends(s.Backends))
 }
 
 // Outside is what the managers know of a service's backends. It is replaced, never changed.
@@ -183,6 +223,8 @@ type Outside struct {
 	// The service's versions from SameFrom to SameTo differ only in this struct. So they conflict with no update.
 	SameFrom uint64 `json:"same_from,omitempty" level:"19"`
 	SameTo   uint64 `json:"same_to,omitempty" level:"19"`
+	// Nodes are the IDs of those that connect to the servers, if the service has constraints for that.
+	Nodes []string `json:"nodes,omitempty" level:"23"`
 }
 
 // FailedLookup says why a backend's host name has no new addresses.
@@ -214,6 +256,8 @@ type OutsideServer struct {
 	Health  string `json:"health,omitempty" level:"19"`
 	Message string `json:"message,omitempty" level:"19"`
 	Leaving string `json:"leaving,omitempty" level:"19"` // empty: it stays
+	// Via are those of Outside.Nodes that reach it. The other nodes use the first that is alive.
+	Via []string `json:"via,omitempty" level:"23"`
 }
 
 // StandIn is the address by which a network knows an outside server.
@@ -227,7 +271,7 @@ func (o OutsideServer) At() netip.AddrPort { return netip.AddrPortFrom(o.Addr, o
 
 // String names the server for messages: its backend, and the address of a host name.
 func (o OutsideServer) String() string {
-	if o.Backend == o.At().String() {
+	if first, _, _ := strings.Cut(o.Backend, ","); first == o.At().String() {
 		return o.Backend
 	}
 	return fmt.Sprintf("%s (%s)", o.Backend, o.Addr)
@@ -241,15 +285,33 @@ func (o *Outside) AllServers() []OutsideServer {
 	return o.Servers
 }
 
+// Ports returns those of the server's backend.
+func (o OutsideServer) Ports() []uint16 {
+	if !strings.Contains(o.Backend, ",") {
+		return []uint16{o.Port}
+	}
+	b, _ := ParseBackend(o.Backend) // the managers have checked it
+	return b.Ports()
+}
+
+// AllNodes returns Nodes. o may be nil.
+func (o *Outside) AllNodes() []string {
+	if o == nil {
+		return nil
+	}
+	return o.Nodes
+}
+
 // Clone returns a deep copy, or nil for nil.
 func (o *Outside) Clone() *Outside {
 	if o == nil {
 		return nil
 	}
 	out := *o
-	out.Servers, out.Failed = slices.Clone(o.Servers), slices.Clone(o.Failed)
+	out.Servers, out.Failed, out.Nodes = slices.Clone(o.Servers), slices.Clone(o.Failed), slices.Clone(o.Nodes)
 	for i := range out.Servers {
-		out.Servers[i].StandIns = slices.Clone(out.Servers[i].StandIns)
+		s := &out.Servers[i]
+		s.StandIns, s.Via = slices.Clone(s.StandIns), slices.Clone(s.Via)
 	}
 	return &out
 }

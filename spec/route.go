@@ -58,9 +58,14 @@ type Route struct {
 	Options string `json:"options,omitempty" level:"17"`
 }
 
-// NeedsLevel returns the feature level that the route's host needs.
+// NeedsLevel returns the feature level that the route's host and its options need.
 func (r Route) NeedsLevel() (int, string) {
-	if r.Host == anyHost {
+	switch {
+	case strings.Contains(r.Host, "_"):
+		return levels.Door, "host"
+	case strings.Contains(r.Options, "app-root") && r.options().AppRoot != "":
+		return levels.Door, "app-root"
+	case r.Host == anyHost:
 		return LevelRouteOptions, "host"
 	}
 	return 0, ""
@@ -197,7 +202,7 @@ func (r *Route) setOptions(text string) error {
 }
 
 // hostProfile maps names as browsers do.
-var hostProfile = idna.New(idna.MapForLookup(), idna.BidiRule(), idna.CheckHyphens(false))
+var hostProfile = idna.New(idna.MapForLookup(), idna.BidiRule(), idna.CheckHyphens(false), idna.StrictDomainName(false))
 
 // Canonical returns the route in the one spelling that is stored, and checks all of it but the port.
 func (r Route) Canonical() (Route, error) {
@@ -230,12 +235,12 @@ func (r Route) Canonical() (Route, error) {
 const maxHost = 253
 
 var (
-	hostPattern = lazyPattern(`^(\*\.)?([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+	hostPattern = lazyPattern(`^(\*\.)?([a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?\.)*[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$`)
 	numericEnd  = regexp.MustCompile(`(^|\.)[0-9]+$`)
 )
 
 func badHost(host string) error {
-	return fmt.Errorf("host %q is not a valid name: use labels of 1 to 63 letters, digits and inner hyphens, "+
+	return fmt.Errorf("host %q is not a valid name: use labels of 1 to 63 letters, digits, underscores and inner hyphens, "+
 		"up to %d characters in all, like shop.example.com or *.example.com", host, maxHost)
 }
 
@@ -333,7 +338,8 @@ func (s ServiceSpec) validateRoutes() error {
 			return err
 		}
 		if seen[r.Name()] {
-			return fmt.Errorf("route %s is given twice: a host and a path lead to one port", r.Name())
+			return fmt.Errorf("route %s is given twice: a host and a path have one route; its option app-root redirects only the path itself",
+				r.Name())
 		}
 		if was, is := sources[r.Host], r.Source(); was != "" && is != "" && was != is {
 			return fmt.Errorf("host %s has both %s and %s: a host has one certificate", r.Host, was, is)

@@ -52,7 +52,7 @@ func TestParseRoute(t *testing.T) {
 		"a..test:80":                          "not a valid name",
 		"a.test..:80":                         "not a valid name",
 		"-a.test:80":                          "not a valid name",
-		"a_b.test:80":                         "not a valid name",
+		"a!b.test:80":                         "not a valid name",
 		"a\r\nb.test:80":                      "not a valid name",
 		strings.Repeat("a", 64) + ".test:80":  "not a valid name",
 		"a.test/api/*:80":                     "plain prefix",

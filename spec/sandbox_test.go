@@ -20,6 +20,8 @@ func TestSandboxesDifferInEachField(t *testing.T) {
 				v.SetString("x")
 			case reflect.Slice:
 				v.Set(reflect.MakeSlice(v.Type(), 2, 2))
+			case reflect.Map:
+				v.Set(reflect.ValueOf(map[string]string{"x": "x"}))
 			default:
 				v.Set(reflect.ValueOf(1).Convert(v.Type()))
 			}

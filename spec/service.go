@@ -237,6 +237,8 @@ type ServiceSpec struct {
 	// Attach lists selectors, label=KEY or label=KEY=VALUE. A service with any runs no program.
 	// Its backends are the attached containers ([Owner]) on its networks that match all of them.
 	Attach []string `json:"attach,omitempty" level:"7"`
+	// AutoRebalance has the service rebalanced whenever a node has returned or joined.
+	AutoRebalance bool `json:"auto_rebalance,omitempty" level:"23"`
 	// OnMissingVolume says what a replica does if the node with its own volume can't take it: MissingVolumeWait or
 	// MissingVolumeEmpty. Empty: it waits, unless the service was stored before feature level 8.
 	OnMissingVolume string `json:"on_missing_volume,omitempty" level:"8"`
@@ -248,6 +250,10 @@ type ServiceSpec struct {
 	StableAddresses string `json:"stable_addresses,omitempty" level:"18"`
 	// Backends are servers outside of the cluster, as HOST:PORT, that take the place of replicas; see [ParseBackend].
 	Backends []string `json:"backends,omitempty" level:"19"`
+	// BackendCheck says how the backends are checked; see [ParseBackendCheck].
+	BackendCheck string `json:"backend_check,omitempty" level:"23"`
+	// BackendConstraints select the nodes that connect to the backends. They serve the other nodes. None: each node connects.
+	BackendConstraints []string `json:"backend_constraints,omitempty" level:"23"`
 }
 
 // MaxDocker is the most bytes of [ServiceSpec.Docker].
@@ -326,7 +332,7 @@ func (s ServiceSpec) Clone() ServiceSpec {
 	s.Spread, s.Platforms = slices.Clone(s.Spread), slices.Clone(s.Platforms)
 	s.Labels, s.Constraints, s.Task = maps.Clone(s.Labels), slices.Clone(s.Constraints), s.Task.Clone()
 	s.Networks, s.Ports = cloneAttachments(s.Networks), slices.Clone(s.Ports)
-	s.Routes, s.Backends = slices.Clone(s.Routes), slices.Clone(s.Backends)
+	s.Routes, s.Backends, s.BackendConstraints = slices.Clone(s.Routes), slices.Clone(s.Backends), slices.Clone(s.BackendConstraints)
 	s.Update, s.Rollback = s.Update.clone(), s.Rollback.clone()
 	s.AllowFrom, s.AllowTo = slices.Clone(s.AllowFrom), slices.Clone(s.AllowTo)
 	s.Balance.Prefer, s.Attach = slices.Clone(s.Balance.Prefer), slices.Clone(s.Attach)
@@ -416,6 +422,8 @@ func (s ServiceSpec) validatePlacement() error {
 		return fmt.Errorf("%d replicas: mode %s runs one task on each node, so omit the number of replicas", s.Replicas, s.Mode)
 	case s.Global() && s.MaxPerNode != 0:
 		return fmt.Errorf("maximum replicas per node: mode %s runs one task on each node", s.Mode)
+	case s.AutoRebalance && (s.Global() || s.Job()):
+		return fmt.Errorf("auto-rebalance: tasks of mode %s stay on their nodes: use it with mode %s", s.Mode, ModeReplicated)
 	case s.MaxConcurrent < 0 || s.MaxConcurrent > MaxReplicas:
 		return fmt.Errorf("maximum concurrent tasks: %d is out of range: use 0 to %d", s.MaxConcurrent, MaxReplicas)
 	case s.MaxConcurrent != 0 && s.Mode != ModeReplicatedJob:
@@ -532,8 +540,11 @@ func validateAttachments(as []NetworkAttachment) error {
 			return fmt.Errorf("network %s is given twice", a.Network)
 		}
 		seen[a.Network] = true
-		if a.Iface != "" || a.MAC != "" {
-			return fmt.Errorf("network %s: a service's replicas can't share an interface name or MAC address", a.Network)
+		if a.Iface != "" {
+			return fmt.Errorf("network %s: a service's replicas can't choose the name of an interface", a.Network)
+		}
+		if err := a.ValidateLink(); err != nil {
+			return fmt.Errorf("network %s: %w", a.Network, err)
 		}
 		for _, al := range a.Aliases {
 			if err := ValidateName("alias", al); err != nil {

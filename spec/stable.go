@@ -51,7 +51,7 @@ func (s *Service) InForce(p UpdateConfig) UpdateConfig {
 }
 
 func (s ServiceSpec) choosesAddress() bool {
-	return slices.ContainsFunc(s.Networks, func(a NetworkAttachment) bool { return len(a.ReplicaAddrs) > 0 })
+	return slices.ContainsFunc(s.Networks, func(a NetworkAttachment) bool { return len(a.ReplicaAddrs) > 0 || a.MAC != "" })
 }
 
 func (s ServiceSpec) validateStableAddresses() error {
@@ -66,7 +66,7 @@ func (s ServiceSpec) validateStableAddresses() error {
 	case s.Job():
 		return errors.New("a job's slots end with their tasks, so they keep no addresses: use another mode" + turnOff)
 	case chosen && s.StableAddresses == StableOff:
-		return errors.New("a chosen address is a stable address: remove it with --ip '', or leave stable addresses on")
+		return errors.New("a chosen address is a stable address: remove it with --ip '' or --mac-address '', or leave stable addresses on")
 	case chosen && s.Global():
 		return errors.New("a chosen address is for a single replica, and mode global has one on each node: " +
 			"use stable addresses without choosing one")

@@ -329,7 +329,12 @@ type Node struct {
 	CutOff *CutOff `json:"cut_off,omitempty" level:"15"`
 	// Mesh is nil in a cluster without the mesh.
 	Mesh *MeshNode `json:"mesh,omitempty" level:"20"`
+	// ReplaceAfter is how long the node may be down before its replicas start on other nodes.
+	ReplaceAfter time.Duration `json:"replace_after,omitempty" level:"23"`
 }
+
+// MaxReplaceAfter bounds Node.ReplaceAfter.
+const MaxReplaceAfter = 30 * 24 * time.Hour
 
 // Bounds of what a node says of its labels.
 const (

@@ -88,6 +88,12 @@ func (m Mount) example() Mount {
 // NeedsLevel returns the feature level whose managers take the values of the spec, and which
 // value needs it. What its fields need, their tags say.
 func (s ServiceSpec) NeedsLevel() (level int, what string) {
+	if s.BackendsLevel() > LevelBackends {
+		return s.BackendsLevel(), "a backend with several ports, another check or constraints"
+	}
+	if slices.ContainsFunc(s.Networks, func(a NetworkAttachment) bool { return a.MAC != "" }) {
+		return levels.Surroundings, "a chosen MAC address"
+	}
 	if s.swarmTemplates() {
 		return levels.Deploy, "a template with join, or with .Task.Slot as text"
 	}

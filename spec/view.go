@@ -136,6 +136,8 @@ type Sandbox struct {
 	Handover    Handover
 	NoLoopback6 bool // the task's sysctls switch IPv6 off on lo
 	OnLAN       bool // an attachment is to one of the View's LANs
+	// Sysctls are those that the task sets.
+	Sysctls map[string]string
 	// Stopping is set while a task that took connections is being stopped.
 	Stopping bool
 	// Yielded tells which attachments take no new connections: those whose Leaving is not 0, and at most this.
@@ -190,6 +192,8 @@ type View struct {
 	// Former has the IDs of the nodes that have lately handed each floating address over, newest first. They still
 	// serve their connections.
 	Former map[string][]string
+	// Translated has this node's own address that a provider turns a floating address into, by that one's ID.
+	Translated map[string]netip.Addr
 	// Networks are those this node takes part in, by ID: because a task here is
 	// on them, or because a published port leads there (Service.Ingress).
 	Networks []Network

@@ -109,6 +109,7 @@ type Network struct {
 	Encrypting      string                    `protobuf:"bytes,130,opt,name=encrypting,proto3" json:"encrypting,omitempty"`                                                                                               // step while it turns encryption on: accept, send or refuse; the last has encrypted set
 	Converted       bool                      `protobuf:"varint,131,opt,name=converted,proto3" json:"converted,omitempty"`                                                                                                // it was created unencrypted, and has begun to turn encryption on
 	EncryptingWaits []string                  `protobuf:"bytes,132,rep,name=encrypting_waits,json=encryptingWaits,proto3" json:"encrypting_waits,omitempty"`                                                              // what the next step waits for; only in ListNetworks
+	Warnings        []string                  `protobuf:"bytes,160,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                                                   // of subnets that nodes are in; only in CreateNetwork and ListNetworks
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -318,6 +319,13 @@ func (x *Network) GetEncryptingWaits() []string {
 	return nil
 }
 
+func (x *Network) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // NetworkConfig is what a config-only network has for one node.
 type NetworkConfig struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -505,6 +513,7 @@ type LANReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Devices       []*LANReport_Device    `protobuf:"bytes,1,rep,name=devices,proto3" json:"devices,omitempty"`
 	Taken         []*LANReport_Taken     `protobuf:"bytes,2,rep,name=taken,proto3" json:"taken,omitempty"`
+	Addrs         []string               `protobuf:"bytes,3,rep,name=addrs,proto3" json:"addrs,omitempty"` // the machine's own on all devices, with the lengths of their subnets
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -549,6 +558,13 @@ func (x *LANReport) GetDevices() []*LANReport_Device {
 func (x *LANReport) GetTaken() []*LANReport_Taken {
 	if x != nil {
 		return x.Taken
+	}
+	return nil
+}
+
+func (x *LANReport) GetAddrs() []string {
+	if x != nil {
+		return x.Addrs
 	}
 	return nil
 }
@@ -817,7 +833,7 @@ type NetworkAttachment struct {
 	Aliases       []string               `protobuf:"bytes,2,rep,name=aliases,proto3" json:"aliases,omitempty"`
 	Addrs         []string               `protobuf:"bytes,3,rep,name=addrs,proto3" json:"addrs,omitempty"`
 	Iface         string                 `protobuf:"bytes,4,opt,name=iface,proto3" json:"iface,omitempty"`                                   // of tasks: its name in the task; empty: chosen
-	Mac           string                 `protobuf:"bytes,5,opt,name=mac,proto3" json:"mac,omitempty"`                                       // of tasks; empty: chosen
+	Mac           string                 `protobuf:"bytes,5,opt,name=mac,proto3" json:"mac,omitempty"`                                       // of tasks, and of a service's only replica; empty: chosen
 	ReplicaAddrs  []string               `protobuf:"bytes,6,rep,name=replica_addrs,json=replicaAddrs,proto3" json:"replica_addrs,omitempty"` // of services: the addresses of the only replica
 	Spare         []string               `protobuf:"bytes,7,rep,name=spare,proto3" json:"spare,omitempty"`                                   // of services, in requests: addresses that other services are about to choose
 	unknownFields protoimpl.UnknownFields
@@ -2182,40 +2198,43 @@ func (x *Port) GetFloating() string {
 }
 
 type ServiceSpec struct {
-	state            protoimpl.MessageState `protogen:"open.v1"`
-	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Labels           map[string]string      `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Replicas         int32                  `protobuf:"varint,3,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	EndpointMode     string                 `protobuf:"bytes,4,opt,name=endpoint_mode,json=endpointMode,proto3" json:"endpoint_mode,omitempty"`
-	Networks         []*NetworkAttachment   `protobuf:"bytes,5,rep,name=networks,proto3" json:"networks,omitempty"`
-	Constraints      []string               `protobuf:"bytes,6,rep,name=constraints,proto3" json:"constraints,omitempty"`
-	Task             *TaskSpec              `protobuf:"bytes,7,opt,name=task,proto3" json:"task,omitempty"`
-	RestartDelayMs   int64                  `protobuf:"varint,8,opt,name=restart_delay_ms,json=restartDelayMs,proto3" json:"restart_delay_ms,omitempty"`
-	RestartMax       int32                  `protobuf:"varint,9,opt,name=restart_max,json=restartMax,proto3" json:"restart_max,omitempty"`
-	Ports            []*Port                `protobuf:"bytes,10,rep,name=ports,proto3" json:"ports,omitempty"`
-	Routes           []*Route               `protobuf:"bytes,85,rep,name=routes,proto3" json:"routes,omitempty"`
-	ListenTimeoutMs  int64                  `protobuf:"varint,11,opt,name=listen_timeout_ms,json=listenTimeoutMs,proto3" json:"listen_timeout_ms,omitempty"` // for a replica that takes the place of one that listens; 0: 2 minutes
-	Update           *UpdateConfig          `protobuf:"bytes,12,opt,name=update,proto3" json:"update,omitempty"`                                             // absent: the defaults
-	Rollback         *UpdateConfig          `protobuf:"bytes,13,opt,name=rollback,proto3" json:"rollback,omitempty"`
-	ForceUpdate      uint64                 `protobuf:"varint,14,opt,name=force_update,json=forceUpdate,proto3" json:"force_update,omitempty"`
-	Mode             string                 `protobuf:"bytes,15,opt,name=mode,proto3" json:"mode,omitempty"`                                                 // replicated (empty), global, replicated-job, global-job
-	Spread           []string               `protobuf:"bytes,16,rep,name=spread,proto3" json:"spread,omitempty"`                                             // node.labels.KEY
-	MaxPerNode       int32                  `protobuf:"varint,17,opt,name=max_per_node,json=maxPerNode,proto3" json:"max_per_node,omitempty"`                // 0: no limit
-	RestartCondition string                 `protobuf:"bytes,18,opt,name=restart_condition,json=restartCondition,proto3" json:"restart_condition,omitempty"` // any (empty), on-failure, none
-	RestartWindowMs  int64                  `protobuf:"varint,19,opt,name=restart_window_ms,json=restartWindowMs,proto3" json:"restart_window_ms,omitempty"` // 0: the default
-	MaxConcurrent    int32                  `protobuf:"varint,20,opt,name=max_concurrent,json=maxConcurrent,proto3" json:"max_concurrent,omitempty"`         // of a replicated job; 0: all
-	Docker           string                 `protobuf:"bytes,21,opt,name=docker,proto3" json:"docker,omitempty"`                                             // JSON that a client of Docker's API posted last; empty: none did
-	Platforms        []string               `protobuf:"bytes,22,rep,name=platforms,proto3" json:"platforms,omitempty"`                                       // OS/ARCHITECTURE, of which a node must have one
-	AllowFrom        []string               `protobuf:"bytes,23,rep,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`                      // who may connect: SERVICE, NETWORK or CIDR[:PORT]; empty: by the networks' policies
-	AllowTo          []string               `protobuf:"bytes,24,rep,name=allow_to,json=allowTo,proto3" json:"allow_to,omitempty"`                            // where its tasks may connect to
-	Balance          *Balance               `protobuf:"bytes,30,opt,name=balance,proto3" json:"balance,omitempty"`                                           // of connections to the virtual IP; absent: the defaults
-	Attach           []string               `protobuf:"bytes,31,rep,name=attach,proto3" json:"attach,omitempty"`                                             // label=KEY[=VALUE]: it runs nothing, and attached containers that match all are its backends
-	OnMissingVolume  string                 `protobuf:"bytes,32,opt,name=on_missing_volume,json=onMissingVolume,proto3" json:"on_missing_volume,omitempty"`  // wait or empty: what a replica does if the node with its volume can't take it
-	Egress           string                 `protobuf:"bytes,70,opt,name=egress,proto3" json:"egress,omitempty"`                                             // name of the floating address that its connections to the outside come from
-	StableAddresses  string                 `protobuf:"bytes,100,opt,name=stable_addresses,json=stableAddresses,proto3" json:"stable_addresses,omitempty"`   // on or off: whether each slot keeps its addresses; empty: the default
-	Backends         []string               `protobuf:"bytes,120,rep,name=backends,proto3" json:"backends,omitempty"`                                        // HOST:PORT of servers outside of the cluster, in place of replicas
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Name               string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Labels             map[string]string      `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Replicas           int32                  `protobuf:"varint,3,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	EndpointMode       string                 `protobuf:"bytes,4,opt,name=endpoint_mode,json=endpointMode,proto3" json:"endpoint_mode,omitempty"`
+	Networks           []*NetworkAttachment   `protobuf:"bytes,5,rep,name=networks,proto3" json:"networks,omitempty"`
+	Constraints        []string               `protobuf:"bytes,6,rep,name=constraints,proto3" json:"constraints,omitempty"`
+	Task               *TaskSpec              `protobuf:"bytes,7,opt,name=task,proto3" json:"task,omitempty"`
+	RestartDelayMs     int64                  `protobuf:"varint,8,opt,name=restart_delay_ms,json=restartDelayMs,proto3" json:"restart_delay_ms,omitempty"`
+	RestartMax         int32                  `protobuf:"varint,9,opt,name=restart_max,json=restartMax,proto3" json:"restart_max,omitempty"`
+	Ports              []*Port                `protobuf:"bytes,10,rep,name=ports,proto3" json:"ports,omitempty"`
+	Routes             []*Route               `protobuf:"bytes,85,rep,name=routes,proto3" json:"routes,omitempty"`
+	ListenTimeoutMs    int64                  `protobuf:"varint,11,opt,name=listen_timeout_ms,json=listenTimeoutMs,proto3" json:"listen_timeout_ms,omitempty"` // for a replica that takes the place of one that listens; 0: 2 minutes
+	Update             *UpdateConfig          `protobuf:"bytes,12,opt,name=update,proto3" json:"update,omitempty"`                                             // absent: the defaults
+	Rollback           *UpdateConfig          `protobuf:"bytes,13,opt,name=rollback,proto3" json:"rollback,omitempty"`
+	ForceUpdate        uint64                 `protobuf:"varint,14,opt,name=force_update,json=forceUpdate,proto3" json:"force_update,omitempty"`
+	Mode               string                 `protobuf:"bytes,15,opt,name=mode,proto3" json:"mode,omitempty"`                                                        // replicated (empty), global, replicated-job, global-job
+	Spread             []string               `protobuf:"bytes,16,rep,name=spread,proto3" json:"spread,omitempty"`                                                    // node.labels.KEY
+	MaxPerNode         int32                  `protobuf:"varint,17,opt,name=max_per_node,json=maxPerNode,proto3" json:"max_per_node,omitempty"`                       // 0: no limit
+	RestartCondition   string                 `protobuf:"bytes,18,opt,name=restart_condition,json=restartCondition,proto3" json:"restart_condition,omitempty"`        // any (empty), on-failure, none
+	RestartWindowMs    int64                  `protobuf:"varint,19,opt,name=restart_window_ms,json=restartWindowMs,proto3" json:"restart_window_ms,omitempty"`        // 0: the default
+	MaxConcurrent      int32                  `protobuf:"varint,20,opt,name=max_concurrent,json=maxConcurrent,proto3" json:"max_concurrent,omitempty"`                // of a replicated job; 0: all
+	Docker             string                 `protobuf:"bytes,21,opt,name=docker,proto3" json:"docker,omitempty"`                                                    // JSON that a client of Docker's API posted last; empty: none did
+	Platforms          []string               `protobuf:"bytes,22,rep,name=platforms,proto3" json:"platforms,omitempty"`                                              // OS/ARCHITECTURE, of which a node must have one
+	AllowFrom          []string               `protobuf:"bytes,23,rep,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`                             // who may connect: SERVICE, NETWORK or CIDR[:PORT]; empty: by the networks' policies
+	AllowTo            []string               `protobuf:"bytes,24,rep,name=allow_to,json=allowTo,proto3" json:"allow_to,omitempty"`                                   // where its tasks may connect to
+	Balance            *Balance               `protobuf:"bytes,30,opt,name=balance,proto3" json:"balance,omitempty"`                                                  // of connections to the virtual IP; absent: the defaults
+	Attach             []string               `protobuf:"bytes,31,rep,name=attach,proto3" json:"attach,omitempty"`                                                    // label=KEY[=VALUE]: it runs nothing, and attached containers that match all are its backends
+	AutoRebalance      bool                   `protobuf:"varint,33,opt,name=auto_rebalance,json=autoRebalance,proto3" json:"auto_rebalance,omitempty"`                // it is rebalanced whenever a node has returned or joined
+	OnMissingVolume    string                 `protobuf:"bytes,32,opt,name=on_missing_volume,json=onMissingVolume,proto3" json:"on_missing_volume,omitempty"`         // wait or empty: what a replica does if the node with its volume can't take it
+	Egress             string                 `protobuf:"bytes,70,opt,name=egress,proto3" json:"egress,omitempty"`                                                    // name of the floating address that its connections to the outside come from
+	StableAddresses    string                 `protobuf:"bytes,100,opt,name=stable_addresses,json=stableAddresses,proto3" json:"stable_addresses,omitempty"`          // on or off: whether each slot keeps its addresses; empty: the default
+	Backends           []string               `protobuf:"bytes,120,rep,name=backends,proto3" json:"backends,omitempty"`                                               // HOST:PORT of servers outside of the cluster, in place of replicas
+	BackendCheck       string                 `protobuf:"bytes,160,opt,name=backend_check,json=backendCheck,proto3" json:"backend_check,omitempty"`                   // how the backends are checked, as --backend-check has it; empty: by TCP
+	BackendConstraints []string               `protobuf:"bytes,161,rep,name=backend_constraints,json=backendConstraints,proto3" json:"backend_constraints,omitempty"` // only nodes that meet these connect to the backends, and serve the others
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ServiceSpec) Reset() {
@@ -2437,6 +2456,13 @@ func (x *ServiceSpec) GetAttach() []string {
 	return nil
 }
 
+func (x *ServiceSpec) GetAutoRebalance() bool {
+	if x != nil {
+		return x.AutoRebalance
+	}
+	return false
+}
+
 func (x *ServiceSpec) GetOnMissingVolume() string {
 	if x != nil {
 		return x.OnMissingVolume
@@ -2465,6 +2491,20 @@ func (x *ServiceSpec) GetBackends() []string {
 	return nil
 }
 
+func (x *ServiceSpec) GetBackendCheck() string {
+	if x != nil {
+		return x.BackendCheck
+	}
+	return ""
+}
+
+func (x *ServiceSpec) GetBackendConstraints() []string {
+	if x != nil {
+		return x.BackendConstraints
+	}
+	return nil
+}
+
 // Outside is what the managers know of a service's backends (spec.Outside).
 type Outside struct {
 	state         protoimpl.MessageState  `protogen:"open.v1"`
@@ -2473,6 +2513,7 @@ type Outside struct {
 	KeepsReplicas bool                    `protobuf:"varint,3,opt,name=keeps_replicas,json=keepsReplicas,proto3" json:"keeps_replicas,omitempty"` // the former replicas wait for a backend to take over
 	SameFrom      uint64                  `protobuf:"varint,4,opt,name=same_from,json=sameFrom,proto3" json:"same_from,omitempty"`                // the service's versions from this one to same_to have one spec
 	SameTo        uint64                  `protobuf:"varint,5,opt,name=same_to,json=sameTo,proto3" json:"same_to,omitempty"`
+	Nodes         []string                `protobuf:"bytes,6,rep,name=nodes,proto3" json:"nodes,omitempty"` // IDs of the nodes that meet the backends' constraints
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2540,6 +2581,13 @@ func (x *Outside) GetSameTo() uint64 {
 		return x.SameTo
 	}
 	return 0
+}
+
+func (x *Outside) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
 }
 
 // SlotAddrs are the addresses that a slot keeps on one network (spec.SlotAddrs).
@@ -2792,7 +2840,9 @@ type Issuer struct {
 	DnsProvider   string                 `protobuf:"bytes,6,opt,name=dns_provider,json=dnsProvider,proto3" json:"dns_provider,omitempty"` // rfc2136, cloudflare or command; empty: none
 	DnsSecret     string                 `protobuf:"bytes,7,opt,name=dns_secret,json=dnsSecret,proto3" json:"dns_secret,omitempty"`       // name of the secret with its credentials
 	DnsServer     string                 `protobuf:"bytes,8,opt,name=dns_server,json=dnsServer,proto3" json:"dns_server,omitempty"`
-	Challenge     string                 `protobuf:"bytes,9,opt,name=challenge,proto3" json:"challenge,omitempty"` // dns; empty: HTTP, except for wildcards
+	Challenge     string                 `protobuf:"bytes,9,opt,name=challenge,proto3" json:"challenge,omitempty"`                         // dns; empty: HTTP, except for wildcards
+	DnsResolver   string                 `protobuf:"bytes,10,opt,name=dns_resolver,json=dnsResolver,proto3" json:"dns_resolver,omitempty"` // is asked for aliases, zones and name servers
+	DnsWaitMs     int64                  `protobuf:"varint,11,opt,name=dns_wait_ms,json=dnsWaitMs,proto3" json:"dns_wait_ms,omitempty"`    // for a record, instead of asking name servers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2890,6 +2940,20 @@ func (x *Issuer) GetChallenge() string {
 	return ""
 }
 
+func (x *Issuer) GetDnsResolver() string {
+	if x != nil {
+		return x.DnsResolver
+	}
+	return ""
+}
+
+func (x *Issuer) GetDnsWaitMs() int64 {
+	if x != nil {
+		return x.DnsWaitMs
+	}
+	return 0
+}
+
 // RouteInfo is a route with its service and its certificate.
 type RouteInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2974,6 +3038,7 @@ type CertificateInfo struct {
 	Failures      int32                  `protobuf:"varint,10,opt,name=failures,proto3" json:"failures,omitempty"`                           // orders that have failed since the last one succeeded
 	Ordering      bool                   `protobuf:"varint,11,opt,name=ordering,proto3" json:"ordering,omitempty"`                           // a new one is due, and no order of it has failed
 	Behind        []string               `protobuf:"bytes,12,rep,name=behind,proto3" json:"behind,omitempty"`                                // names of the proxy's ready nodes that don't have the newest certificates yet
+	Wildcard      string                 `protobuf:"bytes,13,opt,name=wildcard,proto3" json:"wildcard,omitempty"`                            // the host whose certificate this one has; empty: its own
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3090,6 +3155,13 @@ func (x *CertificateInfo) GetBehind() []string {
 		return x.Behind
 	}
 	return nil
+}
+
+func (x *CertificateInfo) GetWildcard() string {
+	if x != nil {
+		return x.Wildcard
+	}
+	return ""
 }
 
 type ListRoutesRequest struct {
@@ -4132,6 +4204,8 @@ type CanaryCounts struct {
 	Refused       uint64                 `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`         // those that they refused, reset or dropped
 	Failures      uint64                 `protobuf:"varint,5,opt,name=failures,proto3" json:"failures,omitempty"`       // replicas that crashed or failed their health check
 	Waiting       uint64                 `protobuf:"varint,6,opt,name=waiting,proto3" json:"waiting,omitempty"`         // only in reports: requests that have had no response for a second, and still wait
+	Answered      uint64                 `protobuf:"varint,7,opt,name=answered,proto3" json:"answered,omitempty"`       // a sample of the connections on which replicas have sent data
+	Unanswered    uint64                 `protobuf:"varint,8,opt,name=unanswered,proto3" json:"unanswered,omitempty"`   // and of those whose clients have waited in vain
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4204,6 +4278,20 @@ func (x *CanaryCounts) GetFailures() uint64 {
 func (x *CanaryCounts) GetWaiting() uint64 {
 	if x != nil {
 		return x.Waiting
+	}
+	return 0
+}
+
+func (x *CanaryCounts) GetAnswered() uint64 {
+	if x != nil {
+		return x.Answered
+	}
+	return 0
+}
+
+func (x *CanaryCounts) GetUnanswered() uint64 {
+	if x != nil {
+		return x.Unanswered
 	}
 	return 0
 }
@@ -4439,6 +4527,7 @@ type Service struct {
 	Stable          bool                   `protobuf:"varint,100,opt,name=stable,proto3" json:"stable,omitempty"`                               // its slots keep their addresses, by the spec or by default
 	SlotAddrs       []*SlotAddrs           `protobuf:"bytes,101,rep,name=slot_addrs,json=slotAddrs,proto3" json:"slot_addrs,omitempty"`
 	StableByDefault bool                   `protobuf:"varint,102,opt,name=stable_by_default,json=stableByDefault,proto3" json:"stable_by_default,omitempty"`
+	Misfits         []string               `protobuf:"bytes,160,rep,name=misfits,proto3" json:"misfits,omitempty"` // why its ports or chosen addresses don't fit the nodes' addresses; only in lists
 	Outside         *Outside               `protobuf:"bytes,120,opt,name=outside,proto3" json:"outside,omitempty"` // absent without backends; running and desired then count the backends
 	// earlier: it keeps the rules of a version before feature level 14. kept: a user has chosen that. Empty: current ones
 	Rules         string   `protobuf:"bytes,121,opt,name=rules,proto3" json:"rules,omitempty"`
@@ -4643,6 +4732,13 @@ func (x *Service) GetStableByDefault() bool {
 		return x.StableByDefault
 	}
 	return false
+}
+
+func (x *Service) GetMisfits() []string {
+	if x != nil {
+		return x.Misfits
+	}
+	return nil
 }
 
 func (x *Service) GetOutside() *Outside {
@@ -5584,12 +5680,13 @@ type NodeInfo struct {
 	Encrypts         bool                   `protobuf:"varint,70,opt,name=encrypts,proto3" json:"encrypts,omitempty"`                                                                                                      // it has WireGuard, for encrypted networks
 	EncryptsWhy      string                 `protobuf:"bytes,71,opt,name=encrypts_why,json=encryptsWhy,proto3" json:"encrypts_why,omitempty"`                                                                              // why not
 	EncryptionKeys   []*EncryptionKey       `protobuf:"bytes,72,rep,name=encryption_keys,json=encryptionKeys,proto3" json:"encryption_keys,omitempty"`
-	Unreached        []string               `protobuf:"bytes,43,rep,name=unreached,proto3" json:"unreached,omitempty"`                              // names of live nodes that it does not reach over VXLAN, or that do not reach it
-	Findings         []*Finding             `protobuf:"bytes,80,rep,name=findings,proto3" json:"findings,omitempty"`                                // about its tasks and published ports, the first few
-	VolumePlugins    []string               `protobuf:"bytes,81,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"` // names of those that answer on it
-	CutOff           *CutOff                `protobuf:"bytes,82,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`                      // absent unless other nodes can't reach its tasks
-	Mesh             *MeshNode              `protobuf:"bytes,140,opt,name=mesh,proto3" json:"mesh,omitempty"`                                       // absent in a cluster without the mesh
-	Ways             []*Way                 `protobuf:"bytes,141,rep,name=ways,proto3" json:"ways,omitempty"`                                       // to the nodes that it exchanges packets with, the worst first; in lists only
+	Unreached        []string               `protobuf:"bytes,43,rep,name=unreached,proto3" json:"unreached,omitempty"`                                     // names of live nodes that it does not reach over VXLAN, or that do not reach it
+	Findings         []*Finding             `protobuf:"bytes,80,rep,name=findings,proto3" json:"findings,omitempty"`                                       // about its tasks and published ports, the first few
+	VolumePlugins    []string               `protobuf:"bytes,81,rep,name=volume_plugins,json=volumePlugins,proto3" json:"volume_plugins,omitempty"`        // names of those that answer on it
+	CutOff           *CutOff                `protobuf:"bytes,82,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`                             // absent unless other nodes can't reach its tasks
+	Mesh             *MeshNode              `protobuf:"bytes,140,opt,name=mesh,proto3" json:"mesh,omitempty"`                                              // absent in a cluster without the mesh
+	Ways             []*Way                 `protobuf:"bytes,141,rep,name=ways,proto3" json:"ways,omitempty"`                                              // to the nodes that it exchanges packets with, the worst first; in lists only
+	ReplaceAfterMs   int64                  `protobuf:"varint,150,opt,name=replace_after_ms,json=replaceAfterMs,proto3" json:"replace_after_ms,omitempty"` // how long it may be down before its replicas start on other nodes
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -5890,15 +5987,24 @@ func (x *NodeInfo) GetWays() []*Way {
 	return nil
 }
 
+func (x *NodeInfo) GetReplaceAfterMs() int64 {
+	if x != nil {
+		return x.ReplaceAfterMs
+	}
+	return 0
+}
+
 // Cluster is what is fixed at init.
 type Cluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	AddressPools  []string               `protobuf:"bytes,2,rep,name=address_pools,json=addressPools,proto3" json:"address_pools,omitempty"`
-	SubnetSize    int32                  `protobuf:"varint,3,opt,name=subnet_size,json=subnetSize,proto3" json:"subnet_size,omitempty"`         // prefix length of subnets cut from the pools
-	DataPathPort  int32                  `protobuf:"varint,4,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"` // UDP port of VXLAN, the same on every node
-	Encrypt       bool                   `protobuf:"varint,10,opt,name=encrypt,proto3" json:"encrypt,omitempty"`                                // all overlay networks are encrypted
-	Mesh          bool                   `protobuf:"varint,140,opt,name=mesh,proto3" json:"mesh,omitempty"`                                     // nodes reach each other through WireGuard
+	SubnetSize    int32                  `protobuf:"varint,3,opt,name=subnet_size,json=subnetSize,proto3" json:"subnet_size,omitempty"`           // prefix length of subnets cut from the pools
+	DataPathPort  int32                  `protobuf:"varint,4,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"`   // UDP port of VXLAN, the same on every node
+	Encrypt       bool                   `protobuf:"varint,10,opt,name=encrypt,proto3" json:"encrypt,omitempty"`                                  // all overlay networks are encrypted
+	Mesh          bool                   `protobuf:"varint,140,opt,name=mesh,proto3" json:"mesh,omitempty"`                                       // nodes reach each other through WireGuard
+	PlainTcp      bool                   `protobuf:"varint,150,opt,name=plain_tcp,json=plainTcp,proto3" json:"plain_tcp,omitempty"`               // busy connections may leave the tunnel
+	MeshIsolation string                 `protobuf:"bytes,160,opt,name=mesh_isolation,json=meshIsolation,proto3" json:"mesh_isolation,omitempty"` // on: tasks reach no programs of other hosts through the mesh; off or empty: they do
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5973,6 +6079,20 @@ func (x *Cluster) GetMesh() bool {
 		return x.Mesh
 	}
 	return false
+}
+
+func (x *Cluster) GetPlainTcp() bool {
+	if x != nil {
+		return x.PlainTcp
+	}
+	return false
+}
+
+func (x *Cluster) GetMeshIsolation() string {
+	if x != nil {
+		return x.MeshIsolation
+	}
+	return ""
 }
 
 // ClusterSettings are what can be changed of a cluster (state.Settings).
@@ -6278,8 +6398,10 @@ func (x *SetAutolockResponse) GetKey() string {
 
 type UpdateClusterRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Settings      *ClusterSettings       `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"` // all of them
-	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`  // refuse if the settings have another; 0: any
+	Settings      *ClusterSettings       `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`                                         // all of them
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`                                          // refuse if the settings have another; 0: any
+	PlainTcp      *bool                  `protobuf:"varint,150,opt,name=plain_tcp,json=plainTcp,proto3,oneof" json:"plain_tcp,omitempty"`                // see Cluster; absent: it stays
+	MeshIsolation *bool                  `protobuf:"varint,160,opt,name=mesh_isolation,json=meshIsolation,proto3,oneof" json:"mesh_isolation,omitempty"` // the same
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6326,6 +6448,20 @@ func (x *UpdateClusterRequest) GetVersion() uint64 {
 		return x.Version
 	}
 	return 0
+}
+
+func (x *UpdateClusterRequest) GetPlainTcp() bool {
+	if x != nil && x.PlainTcp != nil {
+		return *x.PlainTcp
+	}
+	return false
+}
+
+func (x *UpdateClusterRequest) GetMeshIsolation() bool {
+	if x != nil && x.MeshIsolation != nil {
+		return *x.MeshIsolation
+	}
+	return false
 }
 
 type UpdateClusterResponse struct {
@@ -8473,6 +8609,7 @@ type CreateNetworkRequest struct {
 	Unattachable  bool                   `protobuf:"varint,13,opt,name=unattachable,proto3" json:"unattachable,omitempty"`                                                                                           // workers can't attach containers to it
 	Reserved      map[string]string      `protobuf:"bytes,14,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                          // see Network
 	Ipv6          bool                   `protobuf:"varint,15,opt,name=ipv6,proto3" json:"ipv6,omitempty"`                                                                                                           // it gets a subnet of IPv6, too, if subnets has none
+	Ipv4          bool                   `protobuf:"varint,160,opt,name=ipv4,proto3" json:"ipv4,omitempty"`                                                                                                          // the same for IPv4, unless it is on a LAN
 	IpamOptions   map[string]string      `protobuf:"bytes,16,rep,name=ipam_options,json=ipamOptions,proto3" json:"ipam_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // see Network
 	ConfigOnly    bool                   `protobuf:"varint,17,opt,name=config_only,json=configOnly,proto3" json:"config_only,omitempty"`                                                                             // it only has the settings of node for networks on the LAN
 	ConfigFrom    string                 `protobuf:"bytes,18,opt,name=config_from,json=configFrom,proto3" json:"config_from,omitempty"`                                                                              // takes its settings from this config-only network
@@ -8611,6 +8748,13 @@ func (x *CreateNetworkRequest) GetReserved() map[string]string {
 func (x *CreateNetworkRequest) GetIpv6() bool {
 	if x != nil {
 		return x.Ipv6
+	}
+	return false
+}
+
+func (x *CreateNetworkRequest) GetIpv4() bool {
+	if x != nil {
+		return x.Ipv4
 	}
 	return false
 }
@@ -9034,22 +9178,23 @@ func (*EncryptClusterResponse) Descriptor() ([]byte, []int) {
 
 // Address is a floating address.
 type Address struct {
-	state           protoimpl.MessageState `protogen:"open.v1"`
-	Id              string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name            string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Labels          map[string]string      `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Addrs           []string               `protobuf:"bytes,4,rep,name=addrs,proto3" json:"addrs,omitempty"`         // one IP address, or one of each family
-	Announce        string                 `protobuf:"bytes,5,opt,name=announce,proto3" json:"announce,omitempty"`   // arp (empty), route or command
-	Interface       string                 `protobuf:"bytes,6,opt,name=interface,proto3" json:"interface,omitempty"` // empty: the device whose subnet has the address
-	Constraints     []string               `protobuf:"bytes,7,rep,name=constraints,proto3" json:"constraints,omitempty"`
-	MoveTo          string                 `protobuf:"bytes,8,opt,name=move_to,json=moveTo,proto3" json:"move_to,omitempty"` // ID of the node that the last move named
-	Moves           uint64                 `protobuf:"varint,9,opt,name=moves,proto3" json:"moves,omitempty"`                // grows with each move
-	Version         uint64                 `protobuf:"varint,10,opt,name=version,proto3" json:"version,omitempty"`
-	CreatedMs       int64                  `protobuf:"varint,11,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	Status          *AddressStatus         `protobuf:"bytes,12,opt,name=status,proto3" json:"status,omitempty"`                                             // told by the leader in ListAddresses
-	FailoverAfterMs int64                  `protobuf:"varint,13,opt,name=failover_after_ms,json=failoverAfterMs,proto3" json:"failover_after_ms,omitempty"` // how long its holder may be silent; 0: as short as possible
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Id               string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name             string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Labels           map[string]string      `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Addrs            []string               `protobuf:"bytes,4,rep,name=addrs,proto3" json:"addrs,omitempty"`         // one IP address, or one of each family
+	Announce         string                 `protobuf:"bytes,5,opt,name=announce,proto3" json:"announce,omitempty"`   // arp (empty), route or command
+	Interface        string                 `protobuf:"bytes,6,opt,name=interface,proto3" json:"interface,omitempty"` // empty: the device whose subnet has the address
+	Constraints      []string               `protobuf:"bytes,7,rep,name=constraints,proto3" json:"constraints,omitempty"`
+	MoveTo           string                 `protobuf:"bytes,8,opt,name=move_to,json=moveTo,proto3" json:"move_to,omitempty"` // ID of the node that the last move named
+	Moves            uint64                 `protobuf:"varint,9,opt,name=moves,proto3" json:"moves,omitempty"`                // grows with each move
+	Version          uint64                 `protobuf:"varint,10,opt,name=version,proto3" json:"version,omitempty"`
+	CreatedMs        int64                  `protobuf:"varint,11,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	Status           *AddressStatus         `protobuf:"bytes,12,opt,name=status,proto3" json:"status,omitempty"`                                                // told by the leader in ListAddresses
+	FailoverAfterMs  int64                  `protobuf:"varint,13,opt,name=failover_after_ms,json=failoverAfterMs,proto3" json:"failover_after_ms,omitempty"`    // how long its holder may be silent; 0: as short as possible
+	CommandTimeoutMs int64                  `protobuf:"varint,14,opt,name=command_timeout_ms,json=commandTimeoutMs,proto3" json:"command_timeout_ms,omitempty"` // for the program of announce command; 0: 20 s
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Address) Reset() {
@@ -9169,6 +9314,13 @@ func (x *Address) GetStatus() *AddressStatus {
 func (x *Address) GetFailoverAfterMs() int64 {
 	if x != nil {
 		return x.FailoverAfterMs
+	}
+	return 0
+}
+
+func (x *Address) GetCommandTimeoutMs() int64 {
+	if x != nil {
+		return x.CommandTimeoutMs
 	}
 	return 0
 }
@@ -12188,15 +12340,16 @@ func (x *ListNodesResponse) GetNodes() []*NodeInfo {
 }
 
 type UpdateNodeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ref           string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
-	Role          *string                `protobuf:"bytes,2,opt,name=role,proto3,oneof" json:"role,omitempty"`
-	Availability  *string                `protobuf:"bytes,3,opt,name=availability,proto3,oneof" json:"availability,omitempty"`
-	SetLabels     map[string]string      `protobuf:"bytes,4,rep,name=set_labels,json=setLabels,proto3" json:"set_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	RemoveLabels  []string               `protobuf:"bytes,5,rep,name=remove_labels,json=removeLabels,proto3" json:"remove_labels,omitempty"`
-	Name          *string                `protobuf:"bytes,6,opt,name=name,proto3,oneof" json:"name,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Ref            string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	Role           *string                `protobuf:"bytes,2,opt,name=role,proto3,oneof" json:"role,omitempty"`
+	Availability   *string                `protobuf:"bytes,3,opt,name=availability,proto3,oneof" json:"availability,omitempty"`
+	SetLabels      map[string]string      `protobuf:"bytes,4,rep,name=set_labels,json=setLabels,proto3" json:"set_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	RemoveLabels   []string               `protobuf:"bytes,5,rep,name=remove_labels,json=removeLabels,proto3" json:"remove_labels,omitempty"`
+	Name           *string                `protobuf:"bytes,6,opt,name=name,proto3,oneof" json:"name,omitempty"`
+	ReplaceAfterMs *int64                 `protobuf:"varint,7,opt,name=replace_after_ms,json=replaceAfterMs,proto3,oneof" json:"replace_after_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UpdateNodeRequest) Reset() {
@@ -12269,6 +12422,13 @@ func (x *UpdateNodeRequest) GetName() string {
 		return *x.Name
 	}
 	return ""
+}
+
+func (x *UpdateNodeRequest) GetReplaceAfterMs() int64 {
+	if x != nil && x.ReplaceAfterMs != nil {
+		return *x.ReplaceAfterMs
+	}
+	return 0
 }
 
 type UpdateNodeResponse struct {
@@ -12478,8 +12638,9 @@ type JoinNodeResponse struct {
 	Managers      []*NodeInfo            `protobuf:"bytes,3,rep,name=managers,proto3" json:"managers,omitempty"`
 	Certificate   *Certificate           `protobuf:"bytes,4,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	Trust         *Trust                 `protobuf:"bytes,5,opt,name=trust,proto3" json:"trust,omitempty"`
-	Lock          *Lock                  `protobuf:"bytes,6,opt,name=lock,proto3" json:"lock,omitempty"`       // of a manager
-	Relays        []*NodeInfo            `protobuf:"bytes,140,rep,name=relays,proto3" json:"relays,omitempty"` // of the mesh; the first few
+	Lock          *Lock                  `protobuf:"bytes,6,opt,name=lock,proto3" json:"lock,omitempty"`                                                                                   // of a manager
+	Relays        []*NodeInfo            `protobuf:"bytes,140,rep,name=relays,proto3" json:"relays,omitempty"`                                                                             // of the mesh; the first few
+	Subnets       map[string]string      `protobuf:"bytes,160,rep,name=subnets,proto3" json:"subnets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of the networks that aren't on a LAN, each with its network's name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12559,6 +12720,13 @@ func (x *JoinNodeResponse) GetLock() *Lock {
 func (x *JoinNodeResponse) GetRelays() []*NodeInfo {
 	if x != nil {
 		return x.Relays
+	}
+	return nil
+}
+
+func (x *JoinNodeResponse) GetSubnets() map[string]string {
+	if x != nil {
+		return x.Subnets
 	}
 	return nil
 }
@@ -14417,6 +14585,7 @@ type AssignmentsRequest struct {
 	Deltas bool                   `protobuf:"varint,2,opt,name=deltas,proto3" json:"deltas,omitempty"` // the caller can take answers that tell only what changed
 	// The caller has the list of nodes as of this index, from an earlier stream; 0: it has none.
 	NodesSince    uint64 `protobuf:"varint,3,opt,name=nodes_since,json=nodesSince,proto3" json:"nodes_since,omitempty"`
+	Rests         bool   `protobuf:"varint,4,opt,name=rests,proto3" json:"rests,omitempty"` // the caller understands rest_ms
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14472,9 +14641,16 @@ func (x *AssignmentsRequest) GetNodesSince() uint64 {
 	return 0
 }
 
+func (x *AssignmentsRequest) GetRests() bool {
+	if x != nil {
+		return x.Rests
+	}
+	return false
+}
+
 // AssignmentsResponse is the node's whole assignment, or what changed in it (since).
-// The stream sends a whole one at once and another after each change; also every two
-// seconds without a change, as the leader's sign of life. Of tasks, services and
+// The stream sends a whole one at once and another after each change; also now and
+// then without a change, as the leader's sign of life. Of tasks, services and
 // nodes each list is in the order of their IDs.
 type AssignmentsResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -14499,8 +14675,11 @@ type AssignmentsResponse struct {
 	Hosts []*AssignmentsResponse_Hosts `protobuf:"bytes,13,rep,name=hosts,proto3" json:"hosts,omitempty"`
 	// If set, nodes has only those that changed after the request's nodes_since, and this is
 	// the checksum of all. If the caller's list has another sum, it asks without nodes_since.
-	NodesSum      *uint64    `protobuf:"varint,14,opt,name=nodes_sum,json=nodesSum,proto3,oneof" json:"nodes_sum,omitempty"`
-	Addresses     []*Address `protobuf:"bytes,70,rep,name=addresses,proto3" json:"addresses,omitempty"` // all
+	NodesSum  *uint64    `protobuf:"varint,14,opt,name=nodes_sum,json=nodesSum,proto3,oneof" json:"nodes_sum,omitempty"`
+	Addresses []*Address `protobuf:"bytes,70,rep,name=addresses,proto3" json:"addresses,omitempty"` // all
+	// Of a sign of life: the next one may take so long. The caller answers with a report, and sends
+	// further ones only with news. 0: it reports each second.
+	RestMs        int64 `protobuf:"varint,15,opt,name=rest_ms,json=restMs,proto3" json:"rest_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14647,6 +14826,13 @@ func (x *AssignmentsResponse) GetAddresses() []*Address {
 	return nil
 }
 
+func (x *AssignmentsResponse) GetRestMs() int64 {
+	if x != nil {
+		return x.RestMs
+	}
+	return 0
+}
+
 // Trust is what every node must know to tell its own from others.
 type Trust struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -14777,7 +14963,7 @@ func (x *GossipKey) GetPrimary() bool {
 }
 
 // Report tells the leader how the node's tasks are. It is also the node's sign
-// of life: the leader takes a node as down that sends none for 3 s while
+// of life: the leader takes a node as down that owes one for 3 s while
 // gossip, too, holds it dead.
 type ReportRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -14829,9 +15015,10 @@ type ReportRequest struct {
 	Addresses       []*AddressState          `protobuf:"bytes,70,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	ListenAddr      string                   `protobuf:"bytes,71,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"` // see NodeInfo
 	DataPathAddr    string                   `protobuf:"bytes,72,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`
-	Locked          bool                     `protobuf:"varint,74,opt,name=locked,proto3" json:"locked,omitempty"`                                          // its manager's store is encrypted
-	ReachedBackends []string                 `protobuf:"bytes,120,rep,name=reached_backends,json=reachedBackends,proto3" json:"reached_backends,omitempty"` // ADDRESS:PORT of the outside servers that accept this node's checks
-	Broken          []*ReportRequest_Fault   `protobuf:"bytes,73,rep,name=broken,proto3" json:"broken,omitempty"`                                           // networks that the node can't carry; without an object: all
+	Locked          bool                     `protobuf:"varint,74,opt,name=locked,proto3" json:"locked,omitempty"`                                                                                                                 // its manager's store is encrypted
+	ReachedBackends []string                 `protobuf:"bytes,120,rep,name=reached_backends,json=reachedBackends,proto3" json:"reached_backends,omitempty"`                                                                        // ADDRESS:PORT of the outside servers that accept this node's checks
+	MissedBackends  map[string]string        `protobuf:"bytes,160,rep,name=missed_backends,json=missedBackends,proto3" json:"missed_backends,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // why it doesn't reach those that only some nodes check
+	Broken          []*ReportRequest_Fault   `protobuf:"bytes,73,rep,name=broken,proto3" json:"broken,omitempty"`                                                                                                                  // networks that the node can't carry; without an object: all
 	Mesh            *MeshNode                `protobuf:"bytes,140,opt,name=mesh,proto3" json:"mesh,omitempty"`
 	Ways            []*Way                   `protobuf:"bytes,141,rep,name=ways,proto3" json:"ways,omitempty"`
 	MeshWaits       string                   `protobuf:"bytes,142,opt,name=mesh_waits,json=meshWaits,proto3" json:"mesh_waits,omitempty"` // why the node can't move into the mesh
@@ -15145,6 +15332,13 @@ func (x *ReportRequest) GetLocked() bool {
 func (x *ReportRequest) GetReachedBackends() []string {
 	if x != nil {
 		return x.ReachedBackends
+	}
+	return nil
+}
+
+func (x *ReportRequest) GetMissedBackends() map[string]string {
+	if x != nil {
+		return x.MissedBackends
 	}
 	return nil
 }
@@ -22492,6 +22686,7 @@ type InfoResponse struct {
 	Machine           *Machine    `protobuf:"bytes,55,opt,name=machine,proto3" json:"machine,omitempty"`                                       // absent from older agents
 	Managers          []*NodeInfo `protobuf:"bytes,56,rep,name=managers,proto3" json:"managers,omitempty"`                                     // as this node knows them: ID, name, address and control port
 	Mesh              string      `protobuf:"bytes,140,opt,name=mesh,proto3" json:"mesh,omitempty"`                                            // how this node takes part in the mesh; empty: the cluster has none
+	PlainTcp          string      `protobuf:"bytes,150,opt,name=plain_tcp,json=plainTcp,proto3" json:"plain_tcp,omitempty"`                    // whether busy connections leave the tunnel here, and why not; empty in no cluster
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -22725,6 +22920,13 @@ func (x *InfoResponse) GetManagers() []*NodeInfo {
 func (x *InfoResponse) GetMesh() string {
 	if x != nil {
 		return x.Mesh
+	}
+	return ""
+}
+
+func (x *InfoResponse) GetPlainTcp() string {
+	if x != nil {
+		return x.PlainTcp
 	}
 	return ""
 }
@@ -23145,6 +23347,7 @@ type JoinResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Node          *NodeInfo              `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	Warnings      []string               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -23189,6 +23392,13 @@ func (x *JoinResponse) GetCluster() string {
 func (x *JoinResponse) GetNode() *NodeInfo {
 	if x != nil {
 		return x.Node
+	}
+	return nil
+}
+
+func (x *JoinResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -23432,6 +23642,7 @@ type Way struct {
 	RttUs         int64                  `protobuf:"varint,5,opt,name=rtt_us,json=rttUs,proto3" json:"rtt_us,omitempty"` // round trip
 	Mtu           int32                  `protobuf:"varint,6,opt,name=mtu,proto3" json:"mtu,omitempty"`                  // of a direct way, as far as the mesh has use for it; 0: not known
 	Why           string                 `protobuf:"bytes,7,opt,name=why,proto3" json:"why,omitempty"`                   // it isn't direct
+	Loss          int32                  `protobuf:"varint,8,opt,name=loss,proto3" json:"loss,omitempty"`                // percent of the last pings
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -23513,6 +23724,13 @@ func (x *Way) GetWhy() string {
 		return x.Why
 	}
 	return ""
+}
+
+func (x *Way) GetLoss() int32 {
+	if x != nil {
+		return x.Loss
+	}
+	return 0
 }
 
 type EnableMeshRequest struct {
@@ -23719,6 +23937,7 @@ type Outside_Server struct {
 	Health        string                 `protobuf:"bytes,5,opt,name=health,proto3" json:"health,omitempty"`   // up or down; empty: not checked yet
 	Message       string                 `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"` // why it is down
 	Leaving       string                 `protobuf:"bytes,7,opt,name=leaving,proto3" json:"leaving,omitempty"` // replaced or draining; empty: it stays
+	Via           []string               `protobuf:"bytes,8,rep,name=via,proto3" json:"via,omitempty"`         // with constraints: IDs of the nodes that reach it, the preferred one first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -23800,6 +24019,13 @@ func (x *Outside_Server) GetLeaving() string {
 		return x.Leaving
 	}
 	return ""
+}
+
+func (x *Outside_Server) GetVia() []string {
+	if x != nil {
+		return x.Via
+	}
+	return nil
 }
 
 // StandIn is the address by which a network knows a server.
@@ -24151,7 +24377,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24163,7 +24389,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24219,7 +24445,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24231,7 +24457,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24285,7 +24511,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24297,7 +24523,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24338,7 +24564,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24350,7 +24576,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24363,7 +24589,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210, 5}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210, 6}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -24404,7 +24630,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24416,7 +24642,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24501,7 +24727,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24513,7 +24739,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24573,7 +24799,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24585,7 +24811,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24650,7 +24876,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24662,7 +24888,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24724,7 +24950,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24736,7 +24962,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24779,7 +25005,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24791,7 +25017,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24850,7 +25076,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24862,7 +25088,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24942,7 +25168,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24954,7 +25180,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25019,7 +25245,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25031,7 +25257,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25101,7 +25327,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25113,7 +25339,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25187,7 +25413,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25199,7 +25425,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25376,7 +25602,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25388,7 +25614,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25445,7 +25671,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25457,7 +25683,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25519,7 +25745,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25531,7 +25757,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25581,7 +25807,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25593,7 +25819,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25667,7 +25893,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25679,7 +25905,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25810,7 +26036,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[410]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25822,7 +26048,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[410]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25867,7 +26093,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25879,7 +26105,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25954,7 +26180,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[410]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[412]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25966,7 +26192,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[410]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[412]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26010,7 +26236,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[417]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26022,7 +26248,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[417]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26095,7 +26321,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26107,7 +26333,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26182,7 +26408,7 @@ type EnableMeshResponse_Outside struct {
 
 func (x *EnableMeshResponse_Outside) Reset() {
 	*x = EnableMeshResponse_Outside{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26194,7 +26420,7 @@ func (x *EnableMeshResponse_Outside) String() string {
 func (*EnableMeshResponse_Outside) ProtoMessage() {}
 
 func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26228,7 +26454,8 @@ var File_shoal_v1_shoal_proto protoreflect.FileDescriptor
 
 const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
-	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\xfa\t\n" +
+	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\x97\n" +
+	"\n" +
 	"\aNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -26259,7 +26486,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"encrypting\x18\x82\x01 \x01(\tR\n" +
 	"encrypting\x12\x1d\n" +
 	"\tconverted\x18\x83\x01 \x01(\bR\tconverted\x12*\n" +
-	"\x10encrypting_waits\x18\x84\x01 \x03(\tR\x0fencryptingWaits\x1a9\n" +
+	"\x10encrypting_waits\x18\x84\x01 \x03(\tR\x0fencryptingWaits\x12\x1b\n" +
+	"\bwarnings\x18\xa0\x01 \x03(\tR\bwarnings\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -26295,10 +26523,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06create\x18\x02 \x01(\v2\x1e.shoal.v1.CreateNetworkRequestR\x06create\x12\x16\n" +
 	"\x06remove\x18\x03 \x01(\tR\x06remove\"*\n" +
 	"\x18ConfigureNetworkResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xdb\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xf1\x01\n" +
 	"\tLANReport\x124\n" +
 	"\adevices\x18\x01 \x03(\v2\x1a.shoal.v1.LANReport.DeviceR\adevices\x12/\n" +
-	"\x05taken\x18\x02 \x03(\v2\x19.shoal.v1.LANReport.TakenR\x05taken\x1a6\n" +
+	"\x05taken\x18\x02 \x03(\v2\x19.shoal.v1.LANReport.TakenR\x05taken\x12\x14\n" +
+	"\x05addrs\x18\x03 \x03(\tR\x05addrs\x1a6\n" +
 	"\x06Device\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\asubnets\x18\x02 \x03(\tR\asubnets\x1a/\n" +
@@ -26501,7 +26730,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04mode\x18\x04 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04addr\x18\x05 \x01(\tR\x04addr\x12\x10\n" +
 	"\x03nat\x18\x06 \x01(\bR\x03nat\x12\x1a\n" +
-	"\bfloating\x18\a \x01(\tR\bfloating\"\xb6\t\n" +
+	"\bfloating\x18\a \x01(\tR\bfloating\"\xb5\n" +
+	"\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\x06labels\x18\x02 \x03(\v2!.shoal.v1.ServiceSpec.LabelsEntryR\x06labels\x12\x1a\n" +
@@ -26533,20 +26763,24 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"allow_from\x18\x17 \x03(\tR\tallowFrom\x12\x19\n" +
 	"\ballow_to\x18\x18 \x03(\tR\aallowTo\x12+\n" +
 	"\abalance\x18\x1e \x01(\v2\x11.shoal.v1.BalanceR\abalance\x12\x16\n" +
-	"\x06attach\x18\x1f \x03(\tR\x06attach\x12*\n" +
+	"\x06attach\x18\x1f \x03(\tR\x06attach\x12%\n" +
+	"\x0eauto_rebalance\x18! \x01(\bR\rautoRebalance\x12*\n" +
 	"\x11on_missing_volume\x18  \x01(\tR\x0fonMissingVolume\x12\x16\n" +
 	"\x06egress\x18F \x01(\tR\x06egress\x12)\n" +
 	"\x10stable_addresses\x18d \x01(\tR\x0fstableAddresses\x12\x1a\n" +
-	"\bbackends\x18x \x03(\tR\bbackends\x1a9\n" +
+	"\bbackends\x18x \x03(\tR\bbackends\x12$\n" +
+	"\rbackend_check\x18\xa0\x01 \x01(\tR\fbackendCheck\x120\n" +
+	"\x13backend_constraints\x18\xa1\x01 \x03(\tR\x12backendConstraints\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaf\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd7\x04\n" +
 	"\aOutside\x122\n" +
 	"\aservers\x18\x01 \x03(\v2\x18.shoal.v1.Outside.ServerR\aservers\x12E\n" +
 	"\x0efailed_lookups\x18\x02 \x03(\v2\x1e.shoal.v1.Outside.FailedLookupR\rfailedLookups\x12%\n" +
 	"\x0ekeeps_replicas\x18\x03 \x01(\bR\rkeepsReplicas\x12\x1b\n" +
 	"\tsame_from\x18\x04 \x01(\x04R\bsameFrom\x12\x17\n" +
-	"\asame_to\x18\x05 \x01(\x04R\x06sameTo\x1a\xce\x01\n" +
+	"\asame_to\x18\x05 \x01(\x04R\x06sameTo\x12\x14\n" +
+	"\x05nodes\x18\x06 \x03(\tR\x05nodes\x1a\xe0\x01\n" +
 	"\x06Server\x12\x18\n" +
 	"\abackend\x18\x01 \x01(\tR\abackend\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x12\n" +
@@ -26554,7 +26788,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\tstand_ins\x18\x04 \x03(\v2\x19.shoal.v1.Outside.StandInR\bstandIns\x12\x16\n" +
 	"\x06health\x18\x05 \x01(\tR\x06health\x12\x18\n" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x12\x18\n" +
-	"\aleaving\x18\a \x01(\tR\aleaving\x1a7\n" +
+	"\aleaving\x18\a \x01(\tR\aleaving\x12\x10\n" +
+	"\x03via\x18\b \x03(\tR\x03via\x1a7\n" +
 	"\aStandIn\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x1aB\n" +
@@ -26580,7 +26815,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"access_log\x18\x02 \x01(\bR\taccessLog\x12\x18\n" +
 	"\atrusted\x18\x03 \x03(\tR\atrusted\x12%\n" +
-	"\x0eproxy_protocol\x18\x04 \x01(\bR\rproxyProtocol\"\x8e\x02\n" +
+	"\x0eproxy_protocol\x18\x04 \x01(\bR\rproxyProtocol\"\xd1\x02\n" +
 	"\x06Issuer\x12\x1c\n" +
 	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x14\n" +
 	"\x05email\x18\x02 \x01(\tR\x05email\x12\x14\n" +
@@ -26594,13 +26829,16 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"dns_secret\x18\a \x01(\tR\tdnsSecret\x12\x1d\n" +
 	"\n" +
 	"dns_server\x18\b \x01(\tR\tdnsServer\x12\x1c\n" +
-	"\tchallenge\x18\t \x01(\tR\tchallenge\"\xa8\x01\n" +
+	"\tchallenge\x18\t \x01(\tR\tchallenge\x12!\n" +
+	"\fdns_resolver\x18\n" +
+	" \x01(\tR\vdnsResolver\x12\x1e\n" +
+	"\vdns_wait_ms\x18\v \x01(\x03R\tdnsWaitMs\"\xa8\x01\n" +
 	"\tRouteInfo\x12%\n" +
 	"\x05route\x18\x01 \x01(\v2\x0f.shoal.v1.RouteR\x05route\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x02 \x01(\tR\tserviceId\x12\x18\n" +
 	"\aservice\x18\x03 \x01(\tR\aservice\x12;\n" +
-	"\vcertificate\x18\x04 \x01(\v2\x19.shoal.v1.CertificateInfoR\vcertificate\"\xe0\x02\n" +
+	"\vcertificate\x18\x04 \x01(\v2\x19.shoal.v1.CertificateInfoR\vcertificate\"\xfc\x02\n" +
 	"\x0fCertificateInfo\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x16\n" +
 	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x16\n" +
@@ -26615,7 +26853,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bfailures\x18\n" +
 	" \x01(\x05R\bfailures\x12\x1a\n" +
 	"\bordering\x18\v \x01(\bR\bordering\x12\x16\n" +
-	"\x06behind\x18\f \x03(\tR\x06behind\"f\n" +
+	"\x06behind\x18\f \x03(\tR\x06behind\x12\x1a\n" +
+	"\bwildcard\x18\r \x01(\tR\bwildcard\"f\n" +
 	"\x11ListRoutesRequest\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12#\n" +
@@ -26703,14 +26942,18 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\amessage\x18\x0e \x01(\tR\amessage\x12\x18\n" +
 	"\adesired\x18\x0f \x01(\x05R\adesired\x12\x18\n" +
 	"\arunning\x18\x10 \x01(\x05R\arunning\x12\x17\n" +
-	"\aby_file\x18\x11 \x01(\bR\x06byFile\"\xb4\x01\n" +
+	"\aby_file\x18\x11 \x01(\bR\x06byFile\"\xf0\x01\n" +
 	"\fCanaryCounts\x12\x1a\n" +
 	"\brequests\x18\x01 \x01(\x04R\brequests\x12\x16\n" +
 	"\x06errors\x18\x02 \x01(\x04R\x06errors\x12 \n" +
 	"\vconnections\x18\x03 \x01(\x04R\vconnections\x12\x18\n" +
 	"\arefused\x18\x04 \x01(\x04R\arefused\x12\x1a\n" +
 	"\bfailures\x18\x05 \x01(\x04R\bfailures\x12\x18\n" +
-	"\awaiting\x18\x06 \x01(\x04R\awaiting\"\x93\x01\n" +
+	"\awaiting\x18\x06 \x01(\x04R\awaiting\x12\x1a\n" +
+	"\banswered\x18\a \x01(\x04R\banswered\x12\x1e\n" +
+	"\n" +
+	"unanswered\x18\b \x01(\x04R\n" +
+	"unanswered\"\x93\x01\n" +
 	"\rCanaryRequest\x12\x1d\n" +
 	"\apercent\x18\x01 \x01(\x05H\x00R\apercent\x88\x01\x01\x12\x1c\n" +
 	"\aauto_ms\x18\x02 \x01(\x03H\x01R\x06autoMs\x88\x01\x01\x12\x1b\n" +
@@ -26729,7 +26972,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05cause\x18\x06 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\"6\n" +
 	"\x04VIPs\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
-	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xb2\a\n" +
+	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xcd\a\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x04spec\x18\x02 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\"\n" +
@@ -26759,7 +27002,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06stable\x18d \x01(\bR\x06stable\x122\n" +
 	"\n" +
 	"slot_addrs\x18e \x03(\v2\x13.shoal.v1.SlotAddrsR\tslotAddrs\x12*\n" +
-	"\x11stable_by_default\x18f \x01(\bR\x0fstableByDefault\x12+\n" +
+	"\x11stable_by_default\x18f \x01(\bR\x0fstableByDefault\x12\x19\n" +
+	"\amisfits\x18\xa0\x01 \x03(\tR\amisfits\x12+\n" +
 	"\aoutside\x18x \x01(\v2\x11.shoal.v1.OutsideR\aoutside\x12\x14\n" +
 	"\x05rules\x18y \x01(\tR\x05rules\x12\x1a\n" +
 	"\bwarnings\x18z \x03(\tR\bwarnings\"\xa5\x01\n" +
@@ -26854,8 +27098,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12%\n" +
 	"\x05cause\x18\x02 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12\x1a\n" +
 	"\bnetworks\x18\x03 \x03(\tR\bnetworks\x12\x1a\n" +
-	"\bdoubtful\x18\x04 \x01(\bR\bdoubtful\"\xfb\n" +
-	"\n" +
+	"\bdoubtful\x18\x04 \x01(\bR\bdoubtful\"\xa6\v\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -26901,13 +27144,14 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0evolume_plugins\x18Q \x03(\tR\rvolumePlugins\x12)\n" +
 	"\acut_off\x18R \x01(\v2\x10.shoal.v1.CutOffR\x06cutOff\x12'\n" +
 	"\x04mesh\x18\x8c\x01 \x01(\v2\x12.shoal.v1.MeshNodeR\x04mesh\x12\"\n" +
-	"\x04ways\x18\x8d\x01 \x03(\v2\r.shoal.v1.WayR\x04ways\x1a9\n" +
+	"\x04ways\x18\x8d\x01 \x03(\v2\r.shoal.v1.WayR\x04ways\x12)\n" +
+	"\x10replace_after_ms\x18\x96\x01 \x01(\x03R\x0ereplaceAfterMs\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a?\n" +
 	"\x11EngineLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfa\x01\n" +
 	"\aCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\raddress_pools\x18\x02 \x03(\tR\faddressPools\x12\x1f\n" +
@@ -26916,7 +27160,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0edata_path_port\x18\x04 \x01(\x05R\fdataPathPort\x12\x18\n" +
 	"\aencrypt\x18\n" +
 	" \x01(\bR\aencrypt\x12\x13\n" +
-	"\x04mesh\x18\x8c\x01 \x01(\bR\x04mesh\"\xf1\x01\n" +
+	"\x04mesh\x18\x8c\x01 \x01(\bR\x04mesh\x12\x1c\n" +
+	"\tplain_tcp\x18\x96\x01 \x01(\bR\bplainTcp\x12&\n" +
+	"\x0emesh_isolation\x18\xa0\x01 \x01(\tR\rmeshIsolation\"\xf1\x01\n" +
 	"\x0fClusterSettings\x12&\n" +
 	"\ftask_history\x18\x01 \x01(\x03H\x00R\vtaskHistory\x88\x01\x01\x12)\n" +
 	"\x10snapshot_entries\x18\x02 \x01(\x04R\x0fsnapshotEntries\x12)\n" +
@@ -26941,10 +27187,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x12SetAutolockRequest\x12\x0e\n" +
 	"\x02on\x18\x01 \x01(\bR\x02on\"'\n" +
 	"\x13SetAutolockResponse\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\"g\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\"\xd8\x01\n" +
 	"\x14UpdateClusterRequest\x125\n" +
 	"\bsettings\x18\x01 \x01(\v2\x19.shoal.v1.ClusterSettingsR\bsettings\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\x17\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x12!\n" +
+	"\tplain_tcp\x18\x96\x01 \x01(\bH\x00R\bplainTcp\x88\x01\x01\x12+\n" +
+	"\x0emesh_isolation\x18\xa0\x01 \x01(\bH\x01R\rmeshIsolation\x88\x01\x01B\f\n" +
+	"\n" +
+	"_plain_tcpB\x11\n" +
+	"\x0f_mesh_isolation\"\x17\n" +
 	"\x15UpdateClusterResponse\"\x99\x01\n" +
 	"\x14ChangeOwnTaskRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12/\n" +
@@ -27116,7 +27367,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bservices\x18\x01 \x03(\v2\x11.shoal.v1.ServiceR\bservices\x12$\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x0e.shoal.v1.TaskR\x05tasks\x12-\n" +
 	"\bnetworks\x18\x03 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\x12(\n" +
-	"\x05nodes\x18\x04 \x03(\v2\x12.shoal.v1.NodeInfoR\x05nodes\"\x96\a\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x12.shoal.v1.NodeInfoR\x05nodes\"\xab\a\n" +
 	"\x14CreateNetworkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06driver\x18\x02 \x01(\tR\x06driver\x12B\n" +
@@ -27133,7 +27384,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06policy\x18\f \x01(\tR\x06policy\x12\"\n" +
 	"\funattachable\x18\r \x01(\bR\funattachable\x12H\n" +
 	"\breserved\x18\x0e \x03(\v2,.shoal.v1.CreateNetworkRequest.ReservedEntryR\breserved\x12\x12\n" +
-	"\x04ipv6\x18\x0f \x01(\bR\x04ipv6\x12R\n" +
+	"\x04ipv6\x18\x0f \x01(\bR\x04ipv6\x12\x13\n" +
+	"\x04ipv4\x18\xa0\x01 \x01(\bR\x04ipv4\x12R\n" +
 	"\fipam_options\x18\x10 \x03(\v2/.shoal.v1.CreateNetworkRequest.IpamOptionsEntryR\vipamOptions\x12\x1f\n" +
 	"\vconfig_only\x18\x11 \x01(\bR\n" +
 	"configOnly\x12\x1f\n" +
@@ -27168,7 +27420,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\anetwork\x18\x01 \x01(\v2\x11.shoal.v1.NetworkR\anetwork\"/\n" +
 	"\x15EncryptClusterRequest\x12\x16\n" +
 	"\x06cancel\x18\x01 \x01(\bR\x06cancel\"\x18\n" +
-	"\x16EncryptClusterResponse\"\xd6\x03\n" +
+	"\x16EncryptClusterResponse\"\x84\x04\n" +
 	"\aAddress\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x125\n" +
@@ -27184,7 +27436,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\v \x01(\x03R\tcreatedMs\x12/\n" +
 	"\x06status\x18\f \x01(\v2\x17.shoal.v1.AddressStatusR\x06status\x12*\n" +
-	"\x11failover_after_ms\x18\r \x01(\x03R\x0ffailoverAfterMs\x1a9\n" +
+	"\x11failover_after_ms\x18\r \x01(\x03R\x0ffailoverAfterMs\x12,\n" +
+	"\x12command_timeout_ms\x18\x0e \x01(\x03R\x10commandTimeoutMs\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\x02\n" +
@@ -27394,7 +27647,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x10ListNodesRequest\x12\x12\n" +
 	"\x04refs\x18\x01 \x03(\tR\x04refs\"=\n" +
 	"\x11ListNodesResponse\x12(\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x12.shoal.v1.NodeInfoR\x05nodes\"\xd1\x02\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x12.shoal.v1.NodeInfoR\x05nodes\"\x95\x03\n" +
 	"\x11UpdateNodeRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x17\n" +
 	"\x04role\x18\x02 \x01(\tH\x00R\x04role\x88\x01\x01\x12'\n" +
@@ -27402,13 +27655,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"set_labels\x18\x04 \x03(\v2*.shoal.v1.UpdateNodeRequest.SetLabelsEntryR\tsetLabels\x12#\n" +
 	"\rremove_labels\x18\x05 \x03(\tR\fremoveLabels\x12\x17\n" +
-	"\x04name\x18\x06 \x01(\tH\x02R\x04name\x88\x01\x01\x1a<\n" +
+	"\x04name\x18\x06 \x01(\tH\x02R\x04name\x88\x01\x01\x12-\n" +
+	"\x10replace_after_ms\x18\a \x01(\x03H\x03R\x0ereplaceAfterMs\x88\x01\x01\x1a<\n" +
 	"\x0eSetLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
 	"\x05_roleB\x0f\n" +
 	"\r_availabilityB\a\n" +
-	"\x05_name\"<\n" +
+	"\x05_nameB\x13\n" +
+	"\x11_replace_after_ms\"<\n" +
 	"\x12UpdateNodeResponse\x12&\n" +
 	"\x04node\x18\x01 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\";\n" +
 	"\x11RemoveNodeRequest\x12\x10\n" +
@@ -27419,7 +27674,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x18\n" +
 	"\acluster\x18\x03 \x01(\tR\acluster\x12\x10\n" +
-	"\x03csr\x18\x04 \x01(\fR\x03csr\"\xc8\x02\n" +
+	"\x03csr\x18\x04 \x01(\fR\x03csr\"\xc8\x03\n" +
 	"\x10JoinNodeResponse\x12+\n" +
 	"\acluster\x18\x01 \x01(\v2\x11.shoal.v1.ClusterR\acluster\x12&\n" +
 	"\x04node\x18\x02 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\x12.\n" +
@@ -27427,7 +27682,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vcertificate\x18\x04 \x01(\v2\x15.shoal.v1.CertificateR\vcertificate\x12%\n" +
 	"\x05trust\x18\x05 \x01(\v2\x0f.shoal.v1.TrustR\x05trust\x12\"\n" +
 	"\x04lock\x18\x06 \x01(\v2\x0e.shoal.v1.LockR\x04lock\x12+\n" +
-	"\x06relays\x18\x8c\x01 \x03(\v2\x12.shoal.v1.NodeInfoR\x06relays\"w\n" +
+	"\x06relays\x18\x8c\x01 \x03(\v2\x12.shoal.v1.NodeInfoR\x06relays\x12B\n" +
+	"\asubnets\x18\xa0\x01 \x03(\v2'.shoal.v1.JoinNodeResponse.SubnetsEntryR\asubnets\x1a:\n" +
+	"\fSubnetsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"w\n" +
 	"\fAdoptRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12-\n" +
 	"\bnetworks\x18\x02 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\x12$\n" +
@@ -27544,12 +27803,13 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12%\n" +
 	"\x0ereplaces_tasks\x18\x03 \x01(\bR\rreplacesTasks\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"w\n" +
 	"\x12AssignmentsRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06deltas\x18\x02 \x01(\bR\x06deltas\x12\x1f\n" +
 	"\vnodes_since\x18\x03 \x01(\x04R\n" +
-	"nodesSince\"\x9d\x05\n" +
+	"nodesSince\x12\x14\n" +
+	"\x05rests\x18\x04 \x01(\bR\x05rests\"\xb6\x05\n" +
 	"\x13AssignmentsResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12$\n" +
@@ -27567,7 +27827,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05large\x18\f \x01(\bR\x05large\x129\n" +
 	"\x05hosts\x18\r \x03(\v2#.shoal.v1.AssignmentsResponse.HostsR\x05hosts\x12 \n" +
 	"\tnodes_sum\x18\x0e \x01(\x04H\x00R\bnodesSum\x88\x01\x01\x12/\n" +
-	"\taddresses\x18F \x03(\v2\x11.shoal.v1.AddressR\taddresses\x1a7\n" +
+	"\taddresses\x18F \x03(\v2\x11.shoal.v1.AddressR\taddresses\x12\x17\n" +
+	"\arest_ms\x18\x0f \x01(\x03R\x06restMs\x1a7\n" +
 	"\x05Hosts\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
 	"\x05nodes\x18\x02 \x03(\tR\x05nodesB\f\n" +
@@ -27587,7 +27848,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xab\x11\n" +
+	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xc5\x12\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
 	"\x05tasks\x18\x02 \x03(\v2\".shoal.v1.ReportRequest.TasksEntryR\x05tasks\x12\x1d\n" +
@@ -27638,7 +27899,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"listenAddr\x12$\n" +
 	"\x0edata_path_addr\x18H \x01(\tR\fdataPathAddr\x12\x16\n" +
 	"\x06locked\x18J \x01(\bR\x06locked\x12)\n" +
-	"\x10reached_backends\x18x \x03(\tR\x0freachedBackends\x125\n" +
+	"\x10reached_backends\x18x \x03(\tR\x0freachedBackends\x12U\n" +
+	"\x0fmissed_backends\x18\xa0\x01 \x03(\v2+.shoal.v1.ReportRequest.MissedBackendsEntryR\x0emissedBackends\x125\n" +
 	"\x06broken\x18I \x03(\v2\x1d.shoal.v1.ReportRequest.FaultR\x06broken\x12'\n" +
 	"\x04mesh\x18\x8c\x01 \x01(\v2\x12.shoal.v1.MeshNodeR\x04mesh\x12\"\n" +
 	"\x04ways\x18\x8d\x01 \x03(\v2\r.shoal.v1.WayR\x04ways\x12\x1e\n" +
@@ -27659,7 +27921,10 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x11.shoal.v1.FindingR\x05value:\x028\x01\x1aW\n" +
 	"\x11CanaryCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
-	"\x05value\x18\x02 \x01(\v2\x16.shoal.v1.CanaryCountsR\x05value:\x028\x01\x1a`\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.shoal.v1.CanaryCountsR\x05value:\x028\x01\x1aA\n" +
+	"\x13MissedBackendsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a`\n" +
 	"\x05Fault\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\tR\x06object\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12%\n" +
@@ -28344,7 +28609,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\rUnlockRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\"\x10\n" +
 	"\x0eUnlockResponse\"\r\n" +
-	"\vInfoRequest\"\xb0\a\n" +
+	"\vInfoRequest\"\xce\a\n" +
 	"\fInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12&\n" +
@@ -28379,7 +28644,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0evolume_plugins\x186 \x03(\tR\rvolumePlugins\x12+\n" +
 	"\amachine\x187 \x01(\v2\x11.shoal.v1.MachineR\amachine\x12.\n" +
 	"\bmanagers\x188 \x03(\v2\x12.shoal.v1.NodeInfoR\bmanagers\x12\x13\n" +
-	"\x04mesh\x18\x8c\x01 \x01(\tR\x04mesh\"y\n" +
+	"\x04mesh\x18\x8c\x01 \x01(\tR\x04mesh\x12\x1c\n" +
+	"\tplain_tcp\x18\x96\x01 \x01(\tR\bplainTcp\"y\n" +
 	"\aMachine\x12\x16\n" +
 	"\x06system\x18\x01 \x01(\tR\x06system\x12\x16\n" +
 	"\x06kernel\x18\x02 \x01(\tR\x06kernel\x12\x12\n" +
@@ -28420,10 +28686,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0edata_path_addr\x18\x15 \x01(\tR\fdataPathAddr\x12!\n" +
 	"\fcontrol_port\x18\x16 \x01(\x05R\vcontrolPort\x12\x16\n" +
 	"\x06rejoin\x18\x17 \x01(\bR\x06rejoin\x12\"\n" +
-	"\favailability\x18\x18 \x01(\tR\favailability\"P\n" +
+	"\favailability\x18\x18 \x01(\tR\favailability\"l\n" +
 	"\fJoinResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12&\n" +
-	"\x04node\x18\x02 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\"$\n" +
+	"\x04node\x18\x02 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"$\n" +
 	"\fLeaveRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\"\x0f\n" +
 	"\rLeaveResponse\"\x0f\n" +
@@ -28451,7 +28718,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bMeshNode\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1c\n" +
 	"\tendpoints\x18\x02 \x03(\tR\tendpoints\x12\x14\n" +
-	"\x05relay\x18\x03 \x01(\bR\x05relay\"\x8e\x01\n" +
+	"\x05relay\x18\x03 \x01(\bR\x05relay\"\xa2\x01\n" +
 	"\x03Way\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x10\n" +
@@ -28459,7 +28726,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04addr\x18\x04 \x01(\tR\x04addr\x12\x15\n" +
 	"\x06rtt_us\x18\x05 \x01(\x03R\x05rttUs\x12\x10\n" +
 	"\x03mtu\x18\x06 \x01(\x05R\x03mtu\x12\x10\n" +
-	"\x03why\x18\a \x01(\tR\x03why\"'\n" +
+	"\x03why\x18\a \x01(\tR\x03why\x12\x12\n" +
+	"\x04loss\x18\b \x01(\x05R\x04loss\"'\n" +
 	"\x11EnableMeshRequest\x12\x12\n" +
 	"\x04look\x18\x01 \x01(\bR\x04look\"\x85\x01\n" +
 	"\x12EnableMeshResponse\x12>\n" +
@@ -28645,7 +28913,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 420)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 422)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -29028,46 +29296,48 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	nil,                                       // 378: shoal.v1.Event.AttributesEntry
 	nil,                                       // 379: shoal.v1.Attached.LabelsEntry
 	nil,                                       // 380: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	(*ShowCAResponse_Root)(nil),               // 381: shoal.v1.ShowCAResponse.Root
-	nil,                                       // 382: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil),       // 383: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),         // 384: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 385: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 386: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 387: shoal.v1.ReportRequest.EncryptingWaitsEntry
-	nil,                                       // 388: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 389: shoal.v1.ReportRequest.CanaryCountsEntry
-	(*ReportRequest_Fault)(nil),               // 390: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil),       // 391: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 392: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 393: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 394: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 395: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 396: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 397: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 398: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 399: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),                // 400: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 401: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),                // 402: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 403: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 404: shoal.v1.StatsResponse.Machine
-	nil,                                       // 405: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 406: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 407: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 408: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 409: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 410: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 411: shoal.v1.ChangesResponse.Change
-	nil,                                       // 412: shoal.v1.Image.LabelsEntry
-	nil,                                       // 413: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 414: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 415: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 416: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 417: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),              // 418: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 419: shoal.v1.DoctorResponse.Object
-	(*EnableMeshResponse_Outside)(nil),        // 420: shoal.v1.EnableMeshResponse.Outside
+	nil,                                       // 381: shoal.v1.JoinNodeResponse.SubnetsEntry
+	(*ShowCAResponse_Root)(nil),               // 382: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 383: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil),       // 384: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),         // 385: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 386: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 387: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 388: shoal.v1.ReportRequest.EncryptingWaitsEntry
+	nil,                                       // 389: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 390: shoal.v1.ReportRequest.CanaryCountsEntry
+	nil,                                       // 391: shoal.v1.ReportRequest.MissedBackendsEntry
+	(*ReportRequest_Fault)(nil),               // 392: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil),       // 393: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 394: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 395: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 396: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 397: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 398: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 399: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 400: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 401: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),                // 402: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 403: shoal.v1.LocalTask.Check
+	(*StatsResponse_Task)(nil),                // 404: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 405: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 406: shoal.v1.StatsResponse.Machine
+	nil,                                       // 407: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 408: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 409: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 410: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 411: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 412: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 413: shoal.v1.ChangesResponse.Change
+	nil,                                       // 414: shoal.v1.Image.LabelsEntry
+	nil,                                       // 415: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 416: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 417: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 418: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 419: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),              // 420: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 421: shoal.v1.DoctorResponse.Object
+	(*EnableMeshResponse_Outside)(nil),        // 422: shoal.v1.EnableMeshResponse.Outside
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	343, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
@@ -29251,414 +29521,416 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	209, // 178: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
 	175, // 179: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
 	60,  // 180: shoal.v1.JoinNodeResponse.relays:type_name -> shoal.v1.NodeInfo
-	1,   // 181: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
-	58,  // 182: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
-	58,  // 183: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
-	172, // 184: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	175, // 185: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	60,  // 186: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	381, // 187: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	381, // 188: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	15,  // 189: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 190: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	382, // 191: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	15,  // 192: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 193: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 194: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 195: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	15,  // 196: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	102, // 197: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	15,  // 198: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	15,  // 199: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	21,  // 200: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	21,  // 201: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	47,  // 202: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	204, // 203: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	383, // 204: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	58,  // 205: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 206: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	50,  // 207: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	60,  // 208: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	61,  // 209: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	25,  // 210: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	209, // 211: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	384, // 212: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	112, // 213: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	210, // 214: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	9,   // 215: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	385, // 216: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	390, // 217: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	386, // 218: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	6,   // 219: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	387, // 220: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
-	212, // 221: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	388, // 222: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	389, // 223: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	5,   // 224: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
-	114, // 225: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	390, // 226: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	339, // 227: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
-	340, // 228: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
-	391, // 229: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	216, // 230: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	216, // 231: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	223, // 232: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	224, // 233: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	225, // 234: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	393, // 235: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	392, // 236: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	224, // 237: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	223, // 238: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	394, // 239: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	224, // 240: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	396, // 241: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	395, // 242: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	223, // 243: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	396, // 244: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
-	397, // 245: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	398, // 246: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	238, // 247: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	242, // 248: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	53,  // 249: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	400, // 250: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	242, // 251: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	52,  // 252: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	58,  // 253: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	248, // 254: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 255: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	58,  // 256: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	401, // 257: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	52,  // 258: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	132, // 259: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	402, // 260: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	403, // 261: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	404, // 262: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	407, // 263: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	408, // 264: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	409, // 265: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	410, // 266: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	265, // 267: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	52,  // 268: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	16,  // 269: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	411, // 270: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	56,  // 271: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	412, // 272: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	288, // 273: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	293, // 274: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	52,  // 275: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	293, // 276: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	288, // 277: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	413, // 278: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	414, // 279: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	312, // 280: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	223, // 281: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	415, // 282: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	416, // 283: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	312, // 284: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	417, // 285: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	60,  // 286: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	330, // 287: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	60,  // 288: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
-	60,  // 289: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	60,  // 290: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	60,  // 291: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	418, // 292: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	419, // 293: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	420, // 294: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
-	2,   // 295: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
-	360, // 296: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
-	363, // 297: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	56,  // 298: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	53,  // 299: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	46,  // 300: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	52,  // 301: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	399, // 302: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	405, // 303: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	406, // 304: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	265, // 305: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 306: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	52,  // 307: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	102, // 308: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	104, // 309: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	106, // 310: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	108, // 311: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
-	125, // 312: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	127, // 313: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	115, // 314: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	117, // 315: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	119, // 316: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	121, // 317: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	123, // 318: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	133, // 319: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	135, // 320: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	137, // 321: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	139, // 322: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	141, // 323: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	143, // 324: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	145, // 325: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	147, // 326: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	149, // 327: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	151, // 328: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	190, // 329: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	192, // 330: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	194, // 331: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	196, // 332: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	198, // 333: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	200, // 334: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	202, // 335: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	226, // 336: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	228, // 337: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	29,  // 338: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	31,  // 339: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	33,  // 340: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	35,  // 341: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	37,  // 342: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	39,  // 343: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	41,  // 344: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	205, // 345: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	162, // 346: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	164, // 347: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	166, // 348: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	131, // 349: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	129, // 350: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	63,  // 351: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	67,  // 352: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	341, // 353: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
-	178, // 354: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	180, // 355: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	182, // 356: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	186, // 357: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	7,   // 358: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	110, // 359: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
-	65,  // 360: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	184, // 361: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	286, // 362: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	74,  // 363: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	76,  // 364: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	78,  // 365: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	80,  // 366: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	82,  // 367: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	83,  // 368: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	85,  // 369: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	87,  // 370: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	93,  // 371: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	89,  // 372: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	95,  // 373: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	97,  // 374: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	100, // 375: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	173, // 376: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	176, // 377: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	168, // 378: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	170, // 379: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	188, // 380: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	207, // 381: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	211, // 382: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	214, // 383: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	221, // 384: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	217, // 385: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	219, // 386: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	230, // 387: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	152, // 388: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	154, // 389: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	156, // 390: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	3,   // 391: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
-	158, // 392: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	69,  // 393: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	289, // 394: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	291, // 395: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	294, // 396: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	296, // 397: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	298, // 398: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	299, // 399: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	301, // 400: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	303, // 401: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	305, // 402: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	307, // 403: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	309, // 404: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	310, // 405: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	251, // 406: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	253, // 407: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	313, // 408: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	315, // 409: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	317, // 410: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	319, // 411: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	321, // 412: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	323, // 413: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	259, // 414: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	260, // 415: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	266, // 416: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	268, // 417: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	263, // 418: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	284, // 419: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	270, // 420: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	272, // 421: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	274, // 422: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	276, // 423: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	278, // 424: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	280, // 425: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	282, // 426: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	244, // 427: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	246, // 428: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	131, // 429: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	249, // 430: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	255, // 431: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	257, // 432: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	239, // 433: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	240, // 434: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	236, // 435: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	232, // 436: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	234, // 437: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	337, // 438: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	328, // 439: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	331, // 440: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	333, // 441: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	335, // 442: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	337, // 443: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	326, // 444: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	325, // 445: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	103, // 446: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	105, // 447: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	107, // 448: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	109, // 449: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
-	126, // 450: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	128, // 451: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	116, // 452: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	118, // 453: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	120, // 454: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	122, // 455: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	124, // 456: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	134, // 457: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	136, // 458: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	138, // 459: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	140, // 460: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	142, // 461: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	144, // 462: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	146, // 463: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	148, // 464: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	150, // 465: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	161, // 466: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	191, // 467: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	193, // 468: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	195, // 469: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	197, // 470: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	199, // 471: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	201, // 472: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	203, // 473: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	227, // 474: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	229, // 475: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	30,  // 476: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	32,  // 477: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	34,  // 478: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	36,  // 479: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	38,  // 480: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	40,  // 481: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	42,  // 482: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	206, // 483: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	163, // 484: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	165, // 485: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	167, // 486: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	132, // 487: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	130, // 488: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	64,  // 489: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	68,  // 490: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	342, // 491: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
-	179, // 492: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	181, // 493: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	183, // 494: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	187, // 495: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	8,   // 496: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	111, // 497: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
-	66,  // 498: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	185, // 499: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	287, // 500: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	75,  // 501: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	77,  // 502: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	79,  // 503: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	81,  // 504: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	84,  // 505: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	84,  // 506: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	86,  // 507: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	88,  // 508: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	94,  // 509: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	90,  // 510: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	96,  // 511: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	98,  // 512: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	101, // 513: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	174, // 514: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	177, // 515: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	169, // 516: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	171, // 517: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	189, // 518: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	208, // 519: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	213, // 520: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	215, // 521: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	222, // 522: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	218, // 523: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	220, // 524: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	231, // 525: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	153, // 526: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	155, // 527: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	157, // 528: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	4,   // 529: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
-	159, // 530: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	70,  // 531: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	290, // 532: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	292, // 533: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	295, // 534: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	297, // 535: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	300, // 536: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	300, // 537: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	302, // 538: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	304, // 539: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	306, // 540: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	308, // 541: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	292, // 542: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	311, // 543: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	252, // 544: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	254, // 545: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	314, // 546: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	316, // 547: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	318, // 548: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	320, // 549: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	322, // 550: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	324, // 551: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	262, // 552: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	261, // 553: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	267, // 554: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	269, // 555: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	264, // 556: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	285, // 557: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	271, // 558: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	273, // 559: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	275, // 560: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	277, // 561: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	279, // 562: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	281, // 563: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	283, // 564: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	245, // 565: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	247, // 566: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	132, // 567: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	250, // 568: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	256, // 569: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	258, // 570: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	243, // 571: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	241, // 572: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	237, // 573: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	233, // 574: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	235, // 575: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	338, // 576: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	329, // 577: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	332, // 578: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	334, // 579: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	336, // 580: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	338, // 581: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	327, // 582: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	332, // 583: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	446, // [446:584] is the sub-list for method output_type
-	308, // [308:446] is the sub-list for method input_type
-	308, // [308:308] is the sub-list for extension type_name
-	308, // [308:308] is the sub-list for extension extendee
-	0,   // [0:308] is the sub-list for field type_name
+	381, // 181: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
+	1,   // 182: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
+	58,  // 183: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
+	58,  // 184: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
+	172, // 185: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	175, // 186: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	60,  // 187: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	382, // 188: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	382, // 189: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	15,  // 190: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 191: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	383, // 192: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	15,  // 193: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 194: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 195: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 196: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	15,  // 197: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	102, // 198: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	15,  // 199: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	15,  // 200: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	21,  // 201: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	21,  // 202: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	47,  // 203: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
+	204, // 204: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	384, // 205: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	58,  // 206: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 207: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	50,  // 208: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	60,  // 209: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	61,  // 210: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	25,  // 211: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	209, // 212: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	385, // 213: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	112, // 214: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	210, // 215: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	9,   // 216: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	386, // 217: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	392, // 218: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	387, // 219: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	6,   // 220: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	388, // 221: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
+	212, // 222: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	389, // 223: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	390, // 224: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	5,   // 225: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
+	114, // 226: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	391, // 227: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
+	392, // 228: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	339, // 229: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
+	340, // 230: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
+	393, // 231: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	216, // 232: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	216, // 233: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	223, // 234: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	224, // 235: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	225, // 236: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	395, // 237: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	394, // 238: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	224, // 239: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	223, // 240: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	396, // 241: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	224, // 242: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	398, // 243: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	397, // 244: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	223, // 245: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	398, // 246: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
+	399, // 247: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	400, // 248: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	238, // 249: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	242, // 250: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	53,  // 251: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	402, // 252: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	242, // 253: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	52,  // 254: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	58,  // 255: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	248, // 256: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 257: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	58,  // 258: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	403, // 259: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	52,  // 260: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	132, // 261: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	404, // 262: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	405, // 263: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	406, // 264: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	409, // 265: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	410, // 266: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	411, // 267: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	412, // 268: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	265, // 269: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	52,  // 270: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	16,  // 271: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	413, // 272: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	56,  // 273: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	414, // 274: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	288, // 275: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	293, // 276: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	52,  // 277: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	293, // 278: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	288, // 279: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	415, // 280: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	416, // 281: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	312, // 282: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	223, // 283: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	417, // 284: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	418, // 285: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	312, // 286: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	419, // 287: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	60,  // 288: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	330, // 289: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	60,  // 290: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	60,  // 291: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	60,  // 292: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	60,  // 293: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	420, // 294: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	421, // 295: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	422, // 296: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
+	2,   // 297: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
+	360, // 298: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
+	363, // 299: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	56,  // 300: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	53,  // 301: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	46,  // 302: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	52,  // 303: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	401, // 304: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	407, // 305: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	408, // 306: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	265, // 307: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 308: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	52,  // 309: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	102, // 310: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	104, // 311: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	106, // 312: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	108, // 313: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
+	125, // 314: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	127, // 315: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	115, // 316: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	117, // 317: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	119, // 318: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	121, // 319: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	123, // 320: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	133, // 321: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	135, // 322: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	137, // 323: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	139, // 324: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	141, // 325: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	143, // 326: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	145, // 327: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	147, // 328: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	149, // 329: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	151, // 330: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	190, // 331: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	192, // 332: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	194, // 333: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	196, // 334: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	198, // 335: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	200, // 336: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	202, // 337: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	226, // 338: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	228, // 339: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	29,  // 340: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	31,  // 341: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	33,  // 342: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	35,  // 343: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	37,  // 344: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	39,  // 345: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	41,  // 346: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	205, // 347: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	162, // 348: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	164, // 349: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	166, // 350: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	131, // 351: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	129, // 352: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	63,  // 353: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	67,  // 354: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	341, // 355: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
+	178, // 356: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	180, // 357: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	182, // 358: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	186, // 359: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	7,   // 360: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	110, // 361: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
+	65,  // 362: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	184, // 363: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	286, // 364: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	74,  // 365: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	76,  // 366: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	78,  // 367: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	80,  // 368: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	82,  // 369: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	83,  // 370: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	85,  // 371: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	87,  // 372: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	93,  // 373: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	89,  // 374: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	95,  // 375: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	97,  // 376: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	100, // 377: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	173, // 378: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	176, // 379: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	168, // 380: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	170, // 381: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	188, // 382: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	207, // 383: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	211, // 384: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	214, // 385: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	221, // 386: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	217, // 387: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	219, // 388: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	230, // 389: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	152, // 390: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	154, // 391: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	156, // 392: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	3,   // 393: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
+	158, // 394: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	69,  // 395: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	289, // 396: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	291, // 397: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	294, // 398: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	296, // 399: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	298, // 400: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	299, // 401: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	301, // 402: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	303, // 403: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	305, // 404: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	307, // 405: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	309, // 406: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	310, // 407: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	251, // 408: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	253, // 409: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	313, // 410: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	315, // 411: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	317, // 412: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	319, // 413: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	321, // 414: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	323, // 415: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	259, // 416: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	260, // 417: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	266, // 418: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	268, // 419: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	263, // 420: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	284, // 421: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	270, // 422: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	272, // 423: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	274, // 424: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	276, // 425: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	278, // 426: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	280, // 427: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	282, // 428: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	244, // 429: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	246, // 430: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	131, // 431: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	249, // 432: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	255, // 433: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	257, // 434: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	239, // 435: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	240, // 436: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	236, // 437: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	232, // 438: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	234, // 439: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	337, // 440: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	328, // 441: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	331, // 442: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	333, // 443: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	335, // 444: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	337, // 445: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	326, // 446: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	325, // 447: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	103, // 448: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	105, // 449: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	107, // 450: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	109, // 451: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
+	126, // 452: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	128, // 453: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	116, // 454: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	118, // 455: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	120, // 456: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	122, // 457: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	124, // 458: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	134, // 459: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	136, // 460: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	138, // 461: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	140, // 462: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	142, // 463: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	144, // 464: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	146, // 465: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	148, // 466: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	150, // 467: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	161, // 468: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	191, // 469: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	193, // 470: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	195, // 471: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	197, // 472: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	199, // 473: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	201, // 474: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	203, // 475: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	227, // 476: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	229, // 477: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	30,  // 478: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	32,  // 479: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	34,  // 480: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	36,  // 481: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	38,  // 482: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	40,  // 483: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	42,  // 484: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	206, // 485: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	163, // 486: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	165, // 487: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	167, // 488: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	132, // 489: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	130, // 490: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	64,  // 491: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	68,  // 492: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	342, // 493: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
+	179, // 494: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	181, // 495: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	183, // 496: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	187, // 497: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	8,   // 498: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	111, // 499: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
+	66,  // 500: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	185, // 501: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	287, // 502: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	75,  // 503: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	77,  // 504: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	79,  // 505: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	81,  // 506: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	84,  // 507: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	84,  // 508: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	86,  // 509: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	88,  // 510: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	94,  // 511: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	90,  // 512: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	96,  // 513: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	98,  // 514: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	101, // 515: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	174, // 516: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	177, // 517: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	169, // 518: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	171, // 519: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	189, // 520: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	208, // 521: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	213, // 522: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	215, // 523: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	222, // 524: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	218, // 525: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	220, // 526: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	231, // 527: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	153, // 528: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	155, // 529: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	157, // 530: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	4,   // 531: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
+	159, // 532: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	70,  // 533: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	290, // 534: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	292, // 535: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	295, // 536: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	297, // 537: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	300, // 538: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	300, // 539: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	302, // 540: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	304, // 541: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	306, // 542: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	308, // 543: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	292, // 544: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	311, // 545: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	252, // 546: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	254, // 547: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	314, // 548: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	316, // 549: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	318, // 550: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	320, // 551: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	322, // 552: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	324, // 553: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	262, // 554: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	261, // 555: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	267, // 556: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	269, // 557: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	264, // 558: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	285, // 559: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	271, // 560: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	273, // 561: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	275, // 562: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	277, // 563: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	279, // 564: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	281, // 565: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	283, // 566: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	245, // 567: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	247, // 568: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	132, // 569: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	250, // 570: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	256, // 571: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	258, // 572: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	243, // 573: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	241, // 574: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	237, // 575: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	233, // 576: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	235, // 577: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	338, // 578: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	329, // 579: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	332, // 580: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	334, // 581: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	336, // 582: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	338, // 583: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	327, // 584: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	332, // 585: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	448, // [448:586] is the sub-list for method output_type
+	310, // [310:448] is the sub-list for method input_type
+	310, // [310:310] is the sub-list for extension type_name
+	310, // [310:310] is the sub-list for extension extendee
+	0,   // [0:310] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -29670,6 +29942,7 @@ func file_shoal_v1_shoal_proto_init() {
 	file_shoal_v1_shoal_proto_msgTypes[56].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[61].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[63].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[66].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[68].OneofWrappers = []any{
 		(*ChangeOwnTaskRequest_Stop)(nil),
 		(*ChangeOwnTaskRequest_Start)(nil),
@@ -29715,14 +29988,14 @@ func file_shoal_v1_shoal_proto_init() {
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[401].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[403].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   420,
+			NumMessages:   422,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

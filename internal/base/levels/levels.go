@@ -3,7 +3,7 @@
 package levels
 
 // Current is this build's level.
-const Current = 22
+const Current = 23
 
 // Code asks for a level by one of these names. A level has a name for each thing that depends on it.
 const (
@@ -49,6 +49,14 @@ const (
 	Recall          = 21 // a recalled replica keeps the cause
 	Boot            = 21 // nodes keep configs for a boot without managers
 	Rules           = 22 // services and users keep what their version gave them
+	Quiet           = 23 // a calm leader sends few heartbeats
+	Patience        = 23 // nodes whose replicas are replaced later; services that spread again
+	PlainTCP        = 23 // busy connections leave the tunnel
+	Isolation       = 23 // tasks in the mesh reach no programs of other hosts
+	Surroundings    = 23 // networks avoid the nodes' addresses; IPv6 from a LAN's router; a replica's MAC address
+	Parking         = 23 // a slot that returns gets its addresses back
+	BackendOptions  = 23 // backends with several ports, other checks, or for some nodes
+	Door            = 23 // app-root; hosts with underscores; a resolver for challenges; the time of an address's command; canaries' answers
 )
 
 // Brings says, by level, what users get. docs/upgrade.md has the commit of each.
@@ -82,4 +90,8 @@ var Brings = []string{
 	21: "the cause of a replica's recall from a node that is cut off",
 	22: "services and users keep what earlier versions gave them; jobs go to their data; restores in any order; " +
 		"a replica stops when its successor's image is there",
+	23: "fewer heartbeats between managers; nodes whose replicas are replaced later; services that spread again; " +
+		"plain TCP for busy connections; tasks in the mesh reach no programs of other hosts; networks avoid the nodes' addresses; " +
+		"slots get their addresses back; more options for backends, LANs, routes, DNS challenges and floating addresses; " +
+		"canaries must answer their connections",
 }

@@ -38,6 +38,10 @@ func Blocked(from, to, ports string) *Finding {
 		Hint: fmt.Sprintf("open %s only between the nodes, in both directions, in the firewalls of both nodes and of the network", ports)}
 }
 
+// OpenMesh is the hint for any blocked port of the nodes in a mesh. Opening that port to the outside would only do harm.
+const OpenMesh = "let the firewalls of both nodes accept what comes from device shmesh, as 'ufw allow in on shmesh' does, " +
+	"and see the way between them with 'shoal node ls -o wide'"
+
 // Lossy is the finding that an echo between two nodes got an answer, while the regular ones get none.
 func Lossy(from, to, ports string) *Finding {
 	return &Finding{Kind: Loss, Message: fmt.Sprintf("the overlay network (%s) between %s and %s loses packets, or was blocked until a moment ago", ports, from, to),

@@ -3,6 +3,7 @@
 package routeopt
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -51,6 +52,7 @@ type Options struct {
 
 	Redirect       string // gets the rest of the path, and the query
 	RedirectTo     string
+	AppRoot        string // gets only the requests for the path itself
 	RedirectStatus int
 	CORS           []string // origins, or "*"
 
@@ -231,6 +233,13 @@ func (o Options) String() string { return Join(o.Items()) }
 // Redirects reports whether the proxy answers all requests itself.
 func (o Options) Redirects() bool { return o.Redirect != "" || o.RedirectTo != "" }
 
+// Guards returns those options that keep clients from the replicas.
+func (o Options) Guards() []Item {
+	return slices.DeleteFunc(o.Items(), func(i Item) bool {
+		return !slices.Contains([]string{"address", "internal", "allow", "min-tls", "rate", "basic-auth", "forward-auth", "max-body"}, i.Key)
+	})
+}
+
 // check refuses options that would have no effect together.
 func (o Options) check(path string) error {
 	for _, rule := range []struct {
@@ -238,7 +247,9 @@ func (o Options) check(path string) error {
 		why    string
 	}{
 		{o.Burst > 0 && o.Rate.Count == 0, "burst needs the option rate"},
-		{o.RedirectStatus != 0 && !o.Redirects(), "redirect-status needs the option redirect or redirect-to"},
+		{o.RedirectStatus != 0 && !o.Redirects() && o.AppRoot == "", "redirect-status needs the option redirect, redirect-to or app-root"},
+		{o.AppRoot != "" && (o.Match == Exact || o.Match == Below), "app-root is for the path itself, and serves those below it: leave out match"},
+		{o.AppRoot != "" && o.AppRoot == cmp.Or(path, "/"), "app-root leads to the route's own path: name another, like " + path + "/x/"},
 		{o.Redirect != "" && o.RedirectTo != "", "redirect and redirect-to exclude each other: use one of them"},
 		{o.UserHeader != "" && o.BasicAuth == "", "user-header needs the option basic-auth"},
 		{len(o.AuthHeaders) > 0 && o.ForwardAuth == "", "auth-header needs the option forward-auth"},

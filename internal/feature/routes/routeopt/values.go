@@ -39,6 +39,7 @@ func (o *Options) table(path string) []entry {
 		one("burst", &o.Burst, func(v string) (int, error) { return parseNumber(v, maxRequests) }),
 		one("redirect", &o.Redirect, parseRedirect),
 		one("redirect-to", &o.RedirectTo, parseLocation),
+		one("app-root", &o.AppRoot, parseLocation),
 		one("redirect-status", &o.RedirectStatus, parseStatus),
 		many("cors", &o.CORS, parseOrigin),
 		one("basic-auth", &o.BasicAuth, matching(namePattern, "use the name of a secret with lines of htpasswd")),

@@ -41,10 +41,10 @@ var specFields = map[protoreflect.Name]map[Field]string{
 		{Free, Discovery}:    "replicas endpoint_mode task mode max_concurrent",
 		{Free, Viewable}: "constraints restart_delay_ms restart_max listen_timeout_ms update rollback force_update " +
 			"spread max_per_node restart_condition restart_window_ms platforms allow_from allow_to balance " +
-			"on_missing_volume stable_addresses",
+			"on_missing_volume stable_addresses auto_rebalance",
 		{Free, Private}: "docker",
 		// The leader would connect to any address for the user, and a port would publish any server that nodes reach.
-		{Admin, Viewable}: "backends",
+		{Admin, Viewable}: "backends backend_check backend_constraints",
 	},
 	"TaskSpec": {
 		{Checked, Discovery}: "hostname labels container",
@@ -91,7 +91,7 @@ var specFields = map[protoreflect.Name]map[Field]string{
 	"Owner":        {{Admin, Viewable}: "kind id netns"},
 	"CreateNetworkRequest": {
 		{Checked, Viewable}: "name driver labels subnets id",
-		{Free, Viewable}:    "gateways ip_ranges mtu internal options policy unattachable reserved ipv6 ipam_options",
+		{Free, Viewable}:    "gateways ip_ranges mtu internal options policy unattachable reserved ipv4 ipv6 ipam_options",
 		{Admin, Viewable}:   "node config_only config_from",
 	},
 }
