@@ -51,47 +51,38 @@ type Config struct {
 // Tuning sets intervals and bounds. The zero value of each field stands for
 // its default, which suits a LAN.
 type Tuning struct {
-	// ProbeInterval is the time between memberlist's probes of one node after
-	// the other. A probe fails when the node answered neither a ping within
-	// ProbeTimeout, nor one by up to three others, nor one over TCP, by the end
-	// of the interval. ProbeTimeout is kept below half the interval, so that
-	// the helpers' "no answer either" (which they send after ProbeTimeout)
-	// comes within it; with memberlist's defaults of 500 ms and 1 s it always
-	// comes too late, and the prober blames itself (Lifeguard) for every dead
-	// node and slows down.
+	// ProbeInterval is the time that one of memberlist's probes has. It fails when the node answered neither a ping
+	// within ProbeTimeout, nor one by up to three others, nor one over TCP. ProbeTimeout is kept below half the
+	// interval, so that the helpers' "no answer either" comes within it. The probes are twenty intervals apart.
 	ProbeInterval, ProbeTimeout time.Duration
 	// SuspicionMult: a suspected node is declared dead after SuspicionMult ×
 	// max(1, log10 n) × ProbeInterval when SuspicionMult−2 others confirm;
 	// without, after up to SuspicionMaxMult times as long.
 	//
-	// With the defaults and up to 10 nodes: ≤ 0.5 s until one of them probes
-	// it, 0.5 s of probe, 1.5 s of suspicion, 2 to 3 s in all. In that time a
-	// living node has to miss a dozen chances to refute, over UDP and TCP, by
-	// several paths, and our own pings besides (see member.holding). Shorter
-	// would buy little: the half second to "suspect" is the detector's. One
-	// survivor of many has nobody to confirm, and finds all of them dead after
-	// 4 s: 1 s until it accuses (AccuseAfter), 3 s of suspicion.
+	// With the defaults and up to 10 nodes: 1 s of missed pings until the detector accuses a node (AccuseAfter), and
+	// 1.5 s of suspicion. In that time a living node has to miss a dozen chances to refute, by several paths, and our
+	// own pings besides (see member.holding). One survivor of many has nobody to confirm, and waits 3 s.
 	SuspicionMult, SuspicionMaxMult int
-	// GossipInterval is the time between gossip packets to 3 random nodes:
+	// GossipInterval is the time between gossip packets to 3 random nodes, while there is news:
 	// suspicions and refutations travel by them.
 	GossipInterval time.Duration
 	// PushPullInterval is the time between memberlist's exchanges of all
 	// members with a random one; memberlist stretches it above 32 nodes.
 	PushPullInterval time.Duration
 
-	// PingInterval is the period of the detector; its timeout is ProbeTimeout.
+	// PingInterval is the time between two pings of a watched node; their timeout is ProbeTimeout.
 	PingInterval time.Duration
 	// SuspectAfter is how many pings in a row must fail for this node to suspect
 	// another, and AccuseAfter for it to say so to the others (see wall.accuse).
 	SuspectAfter, AccuseAfter int
 	// DirectPeers is the cluster size (without this node) up to which every
-	// change goes to all and every peer is pinged in each round; beyond, a change
+	// change goes to all and every watched peer is pinged in each round; beyond, a change
 	// goes to this count, and fewer are pinged (see pings).
 	DirectPeers int
 	// GapWait is how long a delta waits for one before it that may just have
 	// been overtaken.
 	GapWait time.Duration
-	// DigestInterval is the time between digest exchanges with a random peer.
+	// DigestInterval is the time between digest exchanges with a random peer, after a change.
 	DigestInterval time.Duration
 	// FetchTimeout bounds one fetch from one peer.
 	FetchTimeout time.Duration
@@ -149,7 +140,7 @@ func (t Tuning) withDefaults() Tuning {
 	def(&t.SuspicionMult, 3)
 	def(&t.SuspicionMaxMult, 2)
 	def(&t.GossipInterval, 100*time.Millisecond)
-	def(&t.PushPullInterval, 15*time.Second)
+	def(&t.PushPullInterval, 30*time.Second)
 	def(&t.PingInterval, pingInterval)
 	def(&t.SuspectAfter, 2)
 	def(&t.AccuseAfter, 4)

@@ -3,8 +3,8 @@
 //
 // # What is built on what
 //
-//	Snapshot  ◄── members (liveness)  ◄── memberlist: SWIM probes, suspicion, Lifeguard
-//	   ▲                              ◄── detector: a direct ping to each peer, 4 a second
+//	Snapshot  ◄── members (liveness)  ◄── memberlist: joins, suspicion, refutation
+//	   ▲                              ◄── detector: direct pings, 4 a second where traffic goes
 //	   └───────── records (endpoints) ◄── direct deltas, rumours, digests and fetches
 //
 // memberlist decides who is a member and who is dead. The endpoint table is
@@ -24,14 +24,14 @@
 //     [Tuning.DirectPeers] of them in a larger cluster); over TCP if it does
 //     not fit one packet. This is what makes a change known in milliseconds;
 //     memberlist alone would take some gossip intervals.
-//  3. It also enters the rumour queue, which rides memberlist's gossip packets
-//     and pings; whoever learns something from a delta queues it too. Own and
+//  3. It also enters the rumour queue, which rides memberlist's packets
+//     (spread.go); whoever learns something from a delta queues it too. Own and
 //     relayed rumours have a queue each, own first, as NetworkDB's single queue
 //     starved a node's own events. What can't fit a packet never enters.
 //  4. A receiver that misses what came before (memberlist handles packets last
 //     in, first out, and UDP loses some) parks the delta for some milliseconds
 //     and then fetches the rest from the owner, or from whoever sent it.
-//  5. Every [Tuning.DigestInterval] a node compares digests (node, epoch, seq,
+//  5. Every [Tuning.DigestInterval], or less often without changes, a node compares digests (node, epoch, seq,
 //     hash) with one random peer, and each fetches what it lacks. memberlist's
 //     push/pull carries the same digest, never the table: NetworkDB's full
 //     tables hit memberlist's size limit at 21 nodes (moby#41416).
@@ -48,19 +48,18 @@
 //
 // # Liveness
 //
-// memberlist is tuned to declare a dead node dead after some three seconds
-// (config.go says why not sooner). A direct ping four times a second finds it
-// suspect after half a second. Suspect is advice; dead takes the endpoints out
-// of the [Snapshot]. The record stays and is back at once when the node is.
-// memberlist probes one node at a time; so what has answered none of our pings for
-// a second is suspected through it too (wall.accuse), that the deaths of many at
-// once are found at once.
+// The detector finds a node suspect after two missed pings (detector.go). That takes
+// half a second where traffic goes, and up to a second more elsewhere. After four it
+// accuses the node, and memberlist declares it dead unless it refutes that. Suspect is
+// advice; dead takes the endpoints out of the [Snapshot]. The record stays and is back
+// at once when the node is.
 //
 // memberlist's verdict may come from another node's bad link. While the accused
 // still answers our own pings it is held suspect and its endpoints stay: never
 // empty a VIP on gossip alone while the node behind it answers.
 //
-// In the mesh these times follow each pair's distance (echo.go).
+// These times grow while a node's answers come late, and in the mesh they follow each
+// pair's distance (distances.go).
 //
 // memberlist forgets the dead after a while and never calls them again, so
 // partitions would stay for ever; and a node declared left or dead can't tell

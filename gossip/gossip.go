@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -83,6 +84,9 @@ type Gossip struct {
 	nodes atomic.Int64 // living members and this node, for the queues
 	own   memberlist.TransmitLimitedQueue
 	relay memberlist.TransmitLimitedQueue
+
+	detector *detector
+	spreader *spreader
 
 	reliable chan struct{} // tokens for TCP sends
 	serving  chan struct{} // tokens for fetches served
@@ -173,6 +177,7 @@ func Open(cfg Config) (*Gossip, error) {
 		return nil, err
 	}
 	g.sealer, g.wall = seal, newWall(g)
+	g.detector, g.spreader = newDetector(g), &spreader{g, make(chan struct{}, 1)}
 	g.key.Store(&cfg.Signer)
 	g.revNow.Store(g.rev)
 	g.ids.Store(rand.Uint64())
@@ -286,9 +291,9 @@ func (g *Gossip) Run(ctx context.Context) error {
 	g.spawn(g.keepLoop)
 	var err error
 	for err == nil && ctx.Err() == nil {
-		conf := g.memberlistConfig(borrowed{tr})
+		conf := g.memberlistConfig()
 		conf.Logger = logger
-		err = g.runMemberlist(ctx, conf)
+		err = g.runMemberlist(ctx, conf, tr)
 	}
 
 	// From here on spawn refuses.
@@ -304,30 +309,60 @@ func (g *Gossip) Run(ctx context.Context) error {
 	return err
 }
 
-// borrowed is a transport that outlives its memberlist.
-type borrowed struct{ *tracked }
+// borrowed is a transport that outlives its memberlist. It delivers nothing until ready is closed.
+type borrowed struct {
+	*tracked
+	ready chan struct{}
+}
+
+// PacketCh implements memberlist.Transport.
+func (b borrowed) PacketCh() <-chan *memberlist.Packet {
+	<-b.ready
+	return b.tracked.PacketCh()
+}
+
+// StreamCh implements memberlist.Transport.
+func (b borrowed) StreamCh() <-chan net.Conn {
+	<-b.ready
+	return b.tracked.StreamCh()
+}
+
+// probeRest, times Tuning.ProbeInterval, is the time between memberlist's probes. They are a sweep behind the detector,
+// and memberlist drops its dead after each turn.
+const probeRest = 20
+
+// create starts memberlist. Its ProbeInterval sets the probes' timer, and later the time for a probe and a suspicion.
+// So it is long only while memberlist starts.
+func create(conf *memberlist.Config, tr *tracked) (*memberlist.Memberlist, error) {
+	ready, interval := make(chan struct{}), conf.ProbeInterval
+	defer close(ready)
+	conf.Transport, conf.ProbeInterval = borrowed{tr, ready}, probeRest*interval // tr seals, see seal.go
+	ml, err := memberlist.Create(conf)
+	conf.ProbeInterval = interval
+	return ml, err
+}
 
 // Shutdown implements memberlist.Transport.
 func (borrowed) Shutdown() error { return nil }
 
 // runMemberlist runs memberlist, and the loops that use it, until ctx ends or the cluster becomes
 // large or small. memberlist can't forget members, so each change needs a new one.
-func (g *Gossip) runMemberlist(ctx context.Context, conf *memberlist.Config) error {
+func (g *Gossip) runMemberlist(ctx context.Context, conf *memberlist.Config, tr *tracked) error {
 	g.mu.Lock()
 	select {
 	case <-g.rescoped:
 	default:
 	}
-	loops := []func(context.Context){g.rejoinLoop, g.detectLoop, g.digestLoop, g.metaLoop}
+	loops := []func(context.Context){g.rejoinLoop, g.detector.run, g.spreader.run, g.digestLoop, g.metaLoop}
 	if g.scoped() {
 		// It only carries messages.
-		conf.ProbeInterval, conf.GossipInterval, conf.PushPullInterval = 0, 0, 0
+		conf.ProbeInterval, conf.PushPullInterval = 0, 0
 		loops = []func(context.Context){g.shareLoop, g.watchLoop}
 		g.own.Reset()
 		g.relay.Reset()
 	}
 	g.mu.Unlock()
-	ml, err := memberlist.Create(conf)
+	ml, err := create(conf, tr)
 	if err != nil {
 		return fmt.Errorf("gossip: start memberlist: %w", err)
 	}
@@ -344,10 +379,9 @@ func (g *Gossip) runMemberlist(ctx context.Context, conf *memberlist.Config) err
 	return ml.Shutdown()
 }
 
-func (g *Gossip) memberlistConfig(tr memberlist.Transport) *memberlist.Config {
+func (g *Gossip) memberlistConfig() *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.Name = g.cfg.NodeID
-	c.Transport = tr // which seals, see seal.go
 	c.BindAddr, c.AdvertiseAddr = g.addr.Addr().String(), g.addr.Addr().String()
 	c.BindPort, c.AdvertisePort = int(g.addr.Port()), int(g.addr.Port())
 	c.ProbeInterval, c.ProbeTimeout = g.tune.ProbeInterval, g.tune.ProbeTimeout
@@ -355,12 +389,11 @@ func (g *Gossip) memberlistConfig(tr memberlist.Transport) *memberlist.Config {
 	// A node that doubts itself slows its probes down up to 4 times, not 8:
 	// at 8 a survivor of a large failure takes half a minute to see the next.
 	c.AwarenessMaxMultiplier = 4
-	c.GossipInterval = g.tune.GossipInterval
+	c.GossipInterval = 0 // see spreader
 	c.PushPullInterval = g.tune.PushPullInterval
 	c.TCPTimeout = streamTimeout
 	c.UDPBufferSize = g.tune.UDPSize - sealOverhead - 5
-	// The dead are gossiped to, so that one wrongly declared dead hears of it
-	// and refutes; after that the rejoin loop has the care of them.
+	// The dead stay in the exchanges of all members for so long. The rejoin loop calls them.
 	c.GossipToTheDeadTime = 30 * time.Second
 	// A dead node's ID may come back with another address. Not at once: a
 	// packet with its former address may still be under way.
@@ -691,6 +724,7 @@ func (g *Gossip) metaLoop(ctx context.Context) {
 			g.log.Error("can't sign this node's metadata", "error", err)
 			continue
 		}
+		g.spreader.stir()
 		// The update is in memberlist's queue even if nobody took it in time.
 		err := g.ml.Load().UpdateNode(10 * time.Millisecond)
 		g.wall.advanced()
@@ -777,6 +811,7 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	if end, ok := ctx.Deadline(); ok {
 		timeout = max(time.Millisecond, min(timeout, time.Until(end)))
 	}
+	g.spreader.stir()
 	if lerr := ml.Leave(timeout); lerr != nil {
 		err = errors.Join(err, lerr)
 	}

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"net"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/shoalnet/shoal/internal/base/delay"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
 	"github.com/shoalnet/shoal/spec"
@@ -37,13 +37,14 @@ type member struct {
 	fails     int       // pings in a row without answer
 	answers   bool      // the last ping was answered
 	suspect   bool      // fails reached Tuning.SuspectAfter
-	pinging   bool
+	doubted   bool      // another node found it silent, and it has not answered since
 	since     time.Time // of the last change of up or left
 	path      path      // as it last said
 
-	// Only where the mesh is between the two nodes:
-	gauge  distance.Gauge
-	echoes []echo // since the last answer
+	pings  []ping // since the last answer
+	pinged time.Time
+	stalls delay.Gauge    // how late its answers come, whichever end or line causes that
+	gauge  distance.Gauge // only where the mesh is between the two nodes
 }
 
 func (m *member) reachable() bool {
@@ -146,6 +147,7 @@ func (g *Gossip) memberUp(n *memberlist.Node, join bool) {
 	}
 	addr := netip.AddrPortFrom(ip.Unmap(), n.Port)
 	said := g.wall.said(n.Name, n.Meta)
+	g.spreader.stir()
 	g.mu.Lock()
 	if g.scoped() {
 		g.mu.Unlock()
@@ -164,9 +166,10 @@ func (g *Gossip) memberUp(n *memberlist.Node, join bool) {
 		m.left, m.fails, m.suspect, m.since = false, 0, false, time.Now()
 		// A node that refutes an accusation has not been away, so its last answer still counts.
 		m.answers = before.answers && before.holding && before.addr == addr
-		for i := range m.echoes {
-			m.echoes[i].missed = true // their silence is over
+		for i := range m.pings {
+			m.pings[i].missed = true // their silence is over
 		}
+		g.detector.doubt(n.Name)
 		if r := g.recs[n.Name]; r != nil && r.left && !before.up {
 			r.leftAt = time.Time{}
 		}
@@ -207,6 +210,7 @@ func (g *Gossip) memberDown(id string) {
 	if id == g.cfg.NodeID || g.running() == nil {
 		return
 	}
+	g.spreader.stir()
 	g.mu.Lock()
 	m := g.members[id]
 	if m == nil || g.scoped() {
@@ -215,8 +219,8 @@ func (g *Gossip) memberDown(id string) {
 	}
 	m.up, m.since = false, time.Now()
 	meshed := g.Distances().meshed(m)
-	mending := meshed && m.fails < g.Distances().limits(m).dead // its way may be under repair
-	m.holding = (!m.suspect || mending) && !m.left && !m.forgotten && m.assigned
+	g.detector.doubt(id)
+	m.holding = (!m.suspect || m.fails < g.Distances().limits(m, m.since).held) && !m.left && !m.forgotten && m.assigned
 	if !m.holding && !m.left && !m.forgotten && m.assigned {
 		g.orphan(id, m)
 	}
@@ -316,122 +320,10 @@ func (g *Gossip) lookLoop(ctx context.Context, id string, m *member) {
 	}
 }
 
-// detectLoop pings peers more often than memberlist probes them, so that a
-// silent one is suspect after half a second.
-//
-// memberlist.Ping blocks for ProbeTimeout at most and leaves only a timer of
-// ProbeInterval behind. It has one fault to allow for: with an error of its
-// own socket, not the peer's, it fails at once; such an error says nothing of
-// the peer and is not counted.
-func (g *Gossip) detectLoop(ctx context.Context) {
-	tick := time.NewTicker(g.tune.PingInterval)
-	defer tick.Stop()
-	last := time.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		now := time.Now()
-		late := now.Sub(last) - g.tune.PingInterval
-		last = now
-		g.Distances().echoRound(now, late > stalled)
-		for _, p := range g.pingRound() {
-			g.spawn(func(context.Context) { g.ping(p.id, p.addr, late > stalled) })
-		}
-	}
-}
-
-// pingRound chooses whom to ping, and marks them: all, or in a large cluster
-// those in doubt and some at random.
-func (g *Gossip) pingRound() []peerAddr {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	var sure, doubt []peerAddr
-	for id, m := range g.members {
-		switch {
-		case !m.reachable() || m.pinging || g.Distances().meshed(m):
-		case m.fails > 0 || m.holding:
-			doubt = append(doubt, peerAddr{id, m.addr})
-		default:
-			sure = append(sure, peerAddr{id, m.addr})
-		}
-	}
-	rand.Shuffle(len(sure), func(i, j int) { sure[i], sure[j] = sure[j], sure[i] })
-	round := append(doubt, sure[:min(len(sure), max(0, g.tune.pings(len(g.members))-len(doubt)))]...)
-	for _, p := range round {
-		g.members[p.id].pinging = true
-	}
-	return round
-}
-
-// fewPings is the least number of peers to ping in a round.
-const fewPings = 8
-
-// pings is how many peers of a cluster to ping in a round. Beyond DirectPeers the cluster's
-// pings grow no more with its size: each node is still pinged dozens of times a second, by
-// others each time, and who misses one asks again in each round.
-func (t Tuning) pings(peers int) int {
-	if peers <= t.DirectPeers {
-		return peers
-	}
-	return max(min(fewPings, t.DirectPeers), t.DirectPeers*t.DirectPeers/peers)
-}
-
-func (g *Gossip) ping(id string, addr netip.AddrPort, stalledNow bool) {
-	start := time.Now()
-	_, err := g.ml.Load().Ping(id, net.UDPAddrFromAddrPort(addr))
-	took := time.Since(start)
-	g.stats.pings.Add(1)
-	var silent memberlist.NoPingResponseError
-	accuse := false
-	g.mu.Lock()
-	defer func() {
-		g.mu.Unlock()
-		if accuse {
-			g.wall.accuse(id)
-		}
-	}()
-	m := g.members[id]
-	if m == nil {
-		return
-	}
-	m.pinging = false
-	if m.addr != addr || g.scoped() {
-		return
-	}
-	before := m.liveness()
-	switch {
-	case err == nil:
-		m.fails, m.suspect, m.answers = 0, false, true
-	case !errors.As(err, &silent):
-		g.stats.sendErrors.Add(1)
-	default:
-		g.stats.pingsLost.Add(1)
-		// A timeout noticed late is this process's lateness.
-		if stalledNow || took > g.tune.ProbeTimeout+stalled {
-			break
-		}
-		m.answers = false
-		m.fails++
-		accuse = m.fails == g.tune.AccuseAfter && m.up && m.reachable()
-		if m.fails >= g.tune.SuspectAfter {
-			if m.suspect = true; m.holding {
-				m.holding = false
-				g.orphan(id, m)
-			} else if m.reachable() {
-				g.look(id, m)
-			}
-		}
-	}
-	g.noteLiveness(id, m, before)
-}
-
 // janitorLoop drops what has become old.
 func (g *Gossip) janitorLoop(ctx context.Context) {
 	var told time.Time
-	for sleep.For(ctx, jitter(time.Second)) {
+	for sleep.Beat(ctx, time.Second) {
 		g.mu.Lock()
 		g.tidy(time.Now())
 		dirty := g.dirty || g.epochDue
@@ -590,12 +482,17 @@ const rejoinParallel = 8
 func (g *Gossip) rejoinLoop(ctx context.Context) {
 	for {
 		now := time.Now()
-		for _, a := range g.rejoinRound(now) {
+		due, lost := g.rejoinRound(now)
+		for _, a := range due {
 			if !g.spawn(func(context.Context) { g.tryJoin(a) }) {
 				return
 			}
 		}
-		t := time.NewTimer(g.tune.RejoinInterval / 4)
+		pause := sleep.UntilBeat(g.tune.RejoinInterval)
+		if lost > 0 {
+			pause = g.tune.RejoinInterval / 4
+		}
+		t := time.NewTimer(pause)
 		select {
 		case <-ctx.Done():
 			t.Stop()
@@ -607,13 +504,13 @@ func (g *Gossip) rejoinLoop(ctx context.Context) {
 	}
 }
 
-func (g *Gossip) rejoinRound(now time.Time) []netip.AddrPort {
+func (g *Gossip) rejoinRound(now time.Time) (due []netip.AddrPort, lost int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	// Before the managers have said who the nodes are, nothing that a peer says is
 	// believed.
 	if g.left || g.dir.Load() == nil {
-		return nil
+		return nil, len(g.peers)
 	}
 	alive := make(map[netip.AddrPort]bool, len(g.members))
 	for _, m := range g.members {
@@ -621,8 +518,7 @@ func (g *Gossip) rejoinRound(now time.Time) []netip.AddrPort {
 			alive[m.addr] = true
 		}
 	}
-	var due []netip.AddrPort
-	lost, trying := 0, 0
+	trying := 0
 	for a, p := range g.peers {
 		if alive[a] {
 			continue
@@ -643,7 +539,7 @@ func (g *Gossip) rejoinRound(now time.Time) []netip.AddrPort {
 		p.delay = min(max(2*p.delay, g.tune.RejoinInterval), limit)
 		p.next = now.Add(jitter(p.delay))
 	}
-	return due
+	return due, lost
 }
 
 func (g *Gossip) tryJoin(a netip.AddrPort) {

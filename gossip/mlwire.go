@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/netip"
 )
 
 // memberlist's messages, as far as they must be understood to say whether it may
@@ -28,6 +29,9 @@ const (
 	mlCRC
 	mlErr
 )
+
+// crcSize is the length of a checksum with its type.
+const crcSize = 5
 
 // States in a push/pull (memberlist's state.go, NodeStateType).
 const (
@@ -247,4 +251,18 @@ func suspectMessage(inc uint32, node, from string) []byte {
 	str("From")
 	str(from)
 	return b
+}
+
+// pingMessage encodes a ping whose answer goes to an address.
+func pingMessage(seq uint32, node string, from netip.AddrPort) []byte {
+	b := append(make([]byte, 0, 128), mlPing, 0x84)
+	key := func(s string) { b = append(append(b, 0xa0|byte(len(s))), s...) }
+	key("SeqNo")
+	b = binary.BigEndian.AppendUint32(append(b, 0xce), seq)
+	key("Node")
+	b = append(binary.BigEndian.AppendUint16(append(b, 0xda), uint16(len(node))), node...)
+	key("SourceAddr")
+	key(string(from.Addr().AsSlice()))
+	key("SourcePort")
+	return binary.BigEndian.AppendUint16(append(b, 0xcd), from.Port())
 }

@@ -61,13 +61,12 @@ func loadRecords(dir string) (map[string]keptRecord, error) {
 
 // keepLoop writes the records down as they change.
 func (g *Gossip) keepLoop(ctx context.Context) {
-	wait := keepInterval
-	for sleep.For(ctx, jitter(wait)) {
+	for wait := keepInterval; sleep.For(ctx, wait); {
 		start := time.Now()
 		g.keep()
-		wait = max(keepInterval, keepShare*time.Since(start))
+		wait = max(sleep.UntilBeat(keepInterval), keepShare*time.Since(start))
 		if d := g.dir.Load(); d != nil && d.scope != nil {
-			wait = max(wait, keepScoped)
+			wait = max(wait, jitter(keepScoped))
 		}
 	}
 }

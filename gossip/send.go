@@ -171,6 +171,7 @@ func (g *Gossip) enqueue(q *memberlist.TransmitLimitedQueue, msg []byte) {
 		return
 	}
 	q.QueueBroadcast(rumour(msg))
+	g.spreader.stir()
 	if n := q.NumQueued(); n > queueMax {
 		g.stats.dropped.Add(uint64(n - queueMax))
 		q.Prune(queueMax)

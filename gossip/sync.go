@@ -36,7 +36,7 @@ func (g *Gossip) receive(b []byte) {
 		return
 	}
 	g.stats.received.Add(1)
-	if scoped := m.typ == msgShare || m.typ == msgStatus || m.typ == msgSilent; scoped != (d.scope != nil) {
+	if scoped := m.typ == msgShare || m.typ == msgStatus; scoped != (d.scope != nil) && m.typ != msgSilent {
 		return // one of the two nodes doesn't know yet that the cluster became large or small
 	}
 	switch m.typ {
@@ -58,10 +58,8 @@ func (g *Gossip) receive(b []byte) {
 		g.onBarrier(m)
 	case msgBarrierAck:
 		g.onBarrierAck(m)
-	case msgEcho:
+	case msgEcho: // of versions up to feature level 22, in the mesh
 		g.packet(m.from, m.addr, (&message{header: g.header(msgEchoReply), id: m.id}).encode())
-	case msgEchoReply:
-		g.Distances().onEchoReply(m)
 	case msgMeta:
 		g.onMeta(m.meta)
 	}
@@ -485,19 +483,27 @@ func (g *Gossip) syncLoop(ctx context.Context) {
 	}
 }
 
-// digestLoop compares with a random peer every now and then; more often before
-// the first time has succeeded.
+// digestLoop compares with a random peer every now and then: see digestPause.
 func (g *Gossip) digestLoop(ctx context.Context) {
-	for {
+	var rev uint64
+	var changed time.Time
+	for last := time.Now(); ; {
 		g.mu.Lock()
-		wait := g.tune.DigestInterval
-		if !g.synced {
-			wait /= 8
+		if rev != g.rev {
+			rev, changed = g.rev, time.Now()
 		}
+		pause := g.detector.digestPause(changed)
 		g.mu.Unlock()
-		if !sleep.For(ctx, jitter(wait)) {
+		if pause <= g.tune.DigestInterval {
+			if !sleep.For(ctx, jitter(pause)) {
+				return
+			}
+		} else if !sleep.Beat(ctx, g.tune.DigestInterval) {
 			return
+		} else if time.Since(last) < pause {
+			continue
 		}
+		last = time.Now()
 		g.mu.Lock()
 		peers := g.living()
 		left := g.left

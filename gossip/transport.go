@@ -289,6 +289,7 @@ func (t *tracked) add(c net.Conn) (*trackedConn, error) {
 }
 
 func (t *tracked) WriteTo(b []byte, addr string) (time.Time, error) {
+	t.wall.g.spreader.sent(b)
 	s := t.wall.g.sealer
 	b = s.sealFrame(make([]byte, 0, len(b)+sealOverhead), b, s.packet)
 	t.packets.Add(uint64(len(b)))

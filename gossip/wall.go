@@ -262,8 +262,8 @@ func (w *wall) packet(b []byte, from net.Addr) []byte {
 		return nil
 	}
 	// The checksum says nothing that the seal does not.
-	if len(b) >= 5 && b[0] == mlCRC {
-		b = b[5:]
+	if len(b) >= crcSize && b[0] == mlCRC {
+		b = b[crcSize:]
 	}
 	if len(b) == 0 {
 		w.refuse(refusedShape)
@@ -338,13 +338,20 @@ func (w *wall) command(b []byte) bool {
 			w.refuse(refusedStranger)
 		}
 		return ok
+	case mlAck:
+		return !w.g.detector.answer(m.seq)
 	case mlAlive:
+		w.g.spreader.stir()
 		return w.alive(m)
 	case mlSuspect, mlDead:
 		if !w.g.assigned(string(m.from)) {
 			w.refuse(refusedStranger)
 			return false
 		}
+		w.g.mu.Lock()
+		w.g.detector.doubt(string(m.node))
+		w.g.mu.Unlock()
+		w.g.spreader.stir()
 		return w.accused(m)
 	}
 	return true
@@ -508,6 +515,7 @@ func (w *wall) accused(m swim) bool {
 	w.reached(id, m.inc)
 	if id == w.g.cfg.NodeID {
 		w.outgrow(m.inc)
+		w.g.spreader.stir() // for the refutation
 	}
 	return true
 }
@@ -523,9 +531,7 @@ func (w *wall) reached(id string, inc uint32) {
 }
 
 // accuse has memberlist suspect a node that has left this one's pings unanswered.
-// memberlist probes one node after the other, and with more time for each the more of
-// them are silent: where many have died at once it finds them one every two seconds.
-// What follows is as after its own probe: the others confirm it, and the accused, if it
+// What follows is as after memberlist's own probe: the others confirm it, and the accused, if it
 // hears of it, refutes.
 func (w *wall) accuse(id string) {
 	w.mu.Lock()
@@ -534,6 +540,17 @@ func (w *wall) accuse(id string) {
 	if tr := w.g.tr.Load(); ok && tr != nil {
 		w.g.stats.accused.Add(1)
 		tr.inject(suspectMessage(min(v.inc, v.maxInc), id, w.g.cfg.NodeID))
+		w.g.spreader.stir()
+	}
+}
+
+// tellAccused repeats an accusation to a node that answers again, so that it can refute it.
+func (w *wall) tellAccused(id string, addr netip.AddrPort) {
+	w.mu.Lock()
+	v, ok := w.heard[id]
+	w.mu.Unlock()
+	if tr := w.g.tr.Load(); ok && tr != nil {
+		_, _ = tr.WriteTo(suspectMessage(min(v.inc, v.maxInc), id, w.g.cfg.NodeID), addr.String()) // a rejoin follows otherwise
 	}
 }
 

@@ -134,7 +134,7 @@ func (g *Gossip) watchRound(scope *Scope, now time.Time, late bool) (out []outgo
 	round := g.pace.round(g.tune.PingInterval)
 	for id, p := range g.partners {
 		m, waiting := g.members[id], p.asked
-		if waiting && m.up && (late || now.Sub(p.askedAt) < g.Distances().limits(m).timeout) {
+		if waiting && m.up && (late || now.Sub(p.askedAt) < g.Distances().limits(m, now).timeout) {
 			continue
 		}
 		if waiting && m.up && (p.heard != nil || now.Sub(p.since) > graceRounds*round) {
@@ -174,7 +174,7 @@ func (g *Gossip) missed(scope *Scope, id string, m *member) []outgoing {
 	g.stats.pingsLost.Add(1)
 	defer g.noteLiveness(id, m, m.liveness())
 	m.fails++
-	l := g.Distances().limits(m)
+	l := g.Distances().limits(m, time.Now())
 	m.suspect = m.suspect || m.fails >= l.suspect
 	if m.fails >= l.dead-g.tune.LookMisses-1 { // in time to know whether only its agent is away
 		g.look(id, m)
@@ -210,12 +210,14 @@ func (g *Gossip) hints(scope *Scope, silent string) (out []outgoing) {
 	return out
 }
 
-// onSilent takes a hint. It counts as one missed ping, so the node is suspect if it misses one of
+// onSilent takes a hint. With a Scope it counts as one missed ping, so the node is suspect if it misses one of
 // this node's own.
 func (g *Gossip) onSilent(msg *message) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if p, m := g.partners[msg.node], g.members[msg.node]; p != nil && m != nil && m.up && !p.asked {
+	if !g.scoped() {
+		g.detector.doubt(msg.node)
+	} else if p, m := g.partners[msg.node], g.members[msg.node]; p != nil && m != nil && m.up && !p.asked {
 		p.doubted, m.fails = true, max(m.fails, 1)
 	}
 }
