@@ -42,6 +42,8 @@ type Network struct {
 	Fast bool
 	// Bypass (wanted only): the network may use the host bypass, if the node has it.
 	Bypass bool
+	// Plain (wanted only): its TCP may leave the tunnel, if its namespace has the device for that.
+	Plain bool
 	// Policed (wanted only): it has rules of services. See [RuleFollower].
 	Policed bool
 	// Sockets (wanted only): its tasks may have connections that were balanced in their sockets. They need Fast.
@@ -59,8 +61,8 @@ func Desired(v *spec.View) State {
 	s := State{NoOffload: v.Underlay.NoOffload}
 	for _, n := range v.Networks {
 		w := Network{Netns: spec.OverlayNetns(v.Instance, n), Name: n.Name, Fast: Eligible(n), Policed: v.Policed(n.ID), Sockets: maySocket(n)}
-		// The bypass sends plain text, and needs the egress link.
-		w.Bypass = w.Fast && !n.UsesWireGuard() && !n.Internal && n.Driver != spec.DriverBridge && v.Underlay.Addr.Is4()
+		w.Plain = MayLeaveTunnel(n)
+		w.Bypass = w.Plain && !n.Internal && v.Underlay.Addr.Is4() // it needs the egress link
 		if w.Bypass {
 			s.Underlay = netip.AddrPortFrom(v.Underlay.Addr, uint16(v.Underlay.VXLANPort))
 		}
@@ -74,3 +76,9 @@ func Desired(v *spec.View) State {
 // needs rules which judge connections by their first packets. Those of a network with icc=false
 // judge each packet.
 func Eligible(n spec.Network) bool { return n.ICC() }
+
+// MayLeaveTunnel reports whether a network's packets may go to other nodes without its VXLAN device. They are not
+// encrypted then.
+func MayLeaveTunnel(n spec.Network) bool {
+	return Eligible(n) && !n.UsesWireGuard() && n.Driver != spec.DriverBridge
+}

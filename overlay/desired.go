@@ -192,10 +192,7 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 	owner := objects.Owner{Kind: objects.Task, ID: b.Task, Name: b.Name}
 	s.Owners[b.Netns] = owner
 	s.Add(Sandbox{Netns: b.Netns, Task: b.Task, Foreign: b.Owns(), NoLoopback6: b.NoLoopback6})
-	if b.DNSPort != 0 {
-		// A task's own rules may expect tracked queries.
-		s.Add(Redirect{Netns: b.Netns, Port: b.DNSPort, Stateless: level >= levelStatelessDNS && !b.Owns()})
-	}
+	var asked []string
 	if b.Handover.Serial != 0 {
 		s.Handovers[b.Netns] = handover(b)
 	}
@@ -243,7 +240,7 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 			}
 			own := taskAddr(b.Netns, eth, x, n.Subnets, level)
 			if own.Broadcast = x.Is4() && n.multicast; own.Broadcast {
-				for _, groups := range groupRoutes {
+				for _, groups := range reserved.GroupRoutes {
 					s.addFirst(Route{Netns: b.Netns, Dst: groups, Metric: ethMetric, Dev: eth, Src: x})
 				}
 			}
@@ -265,6 +262,7 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 				// The LAN has the default route, and may have the clients of a published port.
 				s.addFirst(wayBack(b.Netns, eth, number, x))
 				ethMetric += reserved.MetricBehindLAN
+				asked = append(asked, own.Prefix.String())
 			}
 			if !n.Internal && !hasDefault[x.Is6()] && handsOver(b, a, nets, x.Is6()) {
 				s.addFirst(wayBack(b.Netns, eth, number, x))
@@ -278,11 +276,11 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 			}
 		}
 	}
+	if b.DNSPort != 0 {
+		// A task's own rules may expect tracked queries.
+		s.Add(Redirect{Netns: b.Netns, Port: b.DNSPort, Stateless: level >= levelStatelessDNS && !b.Owns(), Asked: Join(asked)})
+	}
 }
-
-// groupRoutes lead multicast and broadcast to a task's first network that carries them, also if its default route
-// has another, or if it has none.
-var groupRoutes = []netip.Prefix{netip.MustParsePrefix("224.0.0.0/4"), netip.MustParsePrefix("255.255.255.255/32")}
 
 // handover says which devices of a sandbox were set up before.
 func handover(b spec.Sandbox) Handover {

@@ -240,7 +240,10 @@ type Redirect struct {
 	// Stateless: rules rewrite the port of each packet. With NAT, all of the task's packets pass
 	// the hooks of conntrack and NAT.
 	Stateless bool
-	Fault     string // observed only
+	// Asked lists the task's addresses on networks without its default route, each with the length of its subnet. Its
+	// answers by UDP to clients that have asked there get that address, also from a socket that has none.
+	Asked string
+	Fault string // observed only
 }
 
 // Stray is a device of ours that is half-made, or that someone renamed (observed
@@ -536,6 +539,9 @@ func (o Route) String() string {
 	return b.String()
 }
 func (o Redirect) String() string {
+	if o.Asked != "" {
+		return fmt.Sprintf("redirect of %s:53 to port %d, and answers from %s%s", DNSAddr, o.Port, o.Asked, fault(o.Fault))
+	}
 	return fmt.Sprintf("redirect of %s:53 to port %d%s", DNSAddr, o.Port, fault(o.Fault))
 }
 func (o Stray) String() string { return "stray device " + o.Dev }

@@ -43,7 +43,7 @@ func (w world) report(client, server net.Conn) {
 	}
 }
 
-// TestDatagramsWithoutAnswers: they pass by the rules wherever that keeps their order.
+// TestDatagramsWithoutAnswers: they pass by the rules on both nodes.
 func TestDatagramsWithoutAnswers(t *testing.T) {
 	onEachKernel(t, func(t *testing.T, lacks Lacks) {
 		c, bypass := buildLacking(t, true, lacks), !lacks.Here().Bypass
@@ -51,7 +51,7 @@ func TestDatagramsWithoutAnswers(t *testing.T) {
 		c.settle()
 		for _, to := range []string{addrB, addrVIP, addrB6, addrVIP6} {
 			client, server := c.flow(to)
-			c.skips(map[string]bool{"net1": true, "host1": bypass, "host2": false, "net2": bypass}, func() { c.report(client, server) })
+			c.skips(map[string]bool{"net1": true, "host1": bypass, "host2": false, "net2": true}, func() { c.report(client, server) })
 		}
 	}, "6.1")
 }

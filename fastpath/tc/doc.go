@@ -48,8 +48,8 @@
 //
 // Datagrams keep their order. A VXLAN device delivers batches, and the program gets all of one before the
 // rules get any. So after it has left a packet to the rules, it leaves them all datagrams until the batch is
-// over. It is over when shoal_receive runs on that CPU, or without the host bypass the program of another device,
-// as for an answer.
+// over. It is over when shoal_receive runs on that CPU. Without the host bypass, it is over when the last packet
+// that was left to the rules goes to its task, or when the program of another device runs.
 //
 // # IPv6
 //
@@ -90,6 +90,15 @@
 // Where repeating would give another result, the bypass stands back in that direction (obstacles.go). The
 // agent finds filters that it would skip, and rules that have to see each packet. shoal_learn finds
 // rules that mark or classify packets, or treat some differently, and then nothing is sent for 30 s.
+//
+// # Plain TCP
+//
+// A network's namespace may have a device of package internal/feature/plaintcp. The programs give it large TCP
+// packets for other nodes, and all packets of connections that it has lately delivered (bpf/plain.h). It returns
+// those that it doesn't carry. What it delivers is treated like a packet of the VXLAN device.
+//
+// The host bypass skips the GRO of the VXLAN device. Where the card merges no packets either, full ones pass that
+// device for its GRO.
 //
 // # Visits
 //

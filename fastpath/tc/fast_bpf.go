@@ -24,6 +24,8 @@ type fastCopy struct {
 	_           structs.HostLayout
 	Jiffy       uint64
 	BehindUntil uint64
+	WholeUntil  uint64
+	SplitUntil  uint64
 	Key         fastPeerKey
 	Ids         uint32
 	Peer        fastPeer
@@ -187,13 +189,14 @@ type fastWelcome struct {
 // Used for safe lookups in a Collection or CollectionSpec.
 const (
 	fastMapCalls         = "calls"
+	fastMapCarried       = "carried"
 	fastMapCopies        = "copies"
 	fastMapCrossing      = "crossing"
 	fastMapFins          = "fins"
 	fastMapGenerations   = "generations"
-	fastMapInTurn        = "in_turn"
 	fastMapPaused        = "paused"
 	fastMapPeers         = "peers"
+	fastMapPlainDevs     = "plain_devs"
 	fastMapRecent        = "recent"
 	fastMapRetries       = "retries"
 	fastMapRoutes        = "routes"
@@ -204,6 +207,7 @@ const (
 	fastMapStirred       = "stirred"
 	fastMapTreated       = "treated"
 	fastMapVisits        = "visits"
+	fastMapWaiting       = "waiting"
 	fastMapWatched       = "watched"
 	fastMapWelcomes      = "welcomes"
 	fastProgShoalCross   = "shoal_cross"
@@ -217,6 +221,7 @@ const (
 	fastVarCookie        = "cookie"
 	fastVarHalfClosedMs  = "half_closed_ms"
 	fastVarHasNat        = "has_nat"
+	fastVarHasPlain      = "has_plain"
 	fastVarHasRules      = "has_rules"
 	fastVarHasVisits     = "has_visits"
 	fastVarHold          = "hold"
@@ -231,6 +236,7 @@ const (
 	fastVarPort          = "port"
 	fastVarSecret        = "secret"
 	fastVarTakesLarge    = "takes_large"
+	fastVarToMerge       = "to_merge"
 	fastVarUdpLeft       = "udp_left"
 	fastVarVni           = "vni"
 	fastVarVxlan         = "vxlan"
@@ -292,13 +298,14 @@ type fastProgramSpecs struct {
 // It can be passed ebpf.CollectionSpec.Assign.
 type fastMapSpecs struct {
 	Calls       *ebpf.MapSpec `ebpf:"calls"`
+	Carried     *ebpf.MapSpec `ebpf:"carried"`
 	Copies      *ebpf.MapSpec `ebpf:"copies"`
 	Crossing    *ebpf.MapSpec `ebpf:"crossing"`
 	Fins        *ebpf.MapSpec `ebpf:"fins"`
 	Generations *ebpf.MapSpec `ebpf:"generations"`
-	InTurn      *ebpf.MapSpec `ebpf:"in_turn"`
 	Paused      *ebpf.MapSpec `ebpf:"paused"`
 	Peers       *ebpf.MapSpec `ebpf:"peers"`
+	PlainDevs   *ebpf.MapSpec `ebpf:"plain_devs"`
 	Recent      *ebpf.MapSpec `ebpf:"recent"`
 	Retries     *ebpf.MapSpec `ebpf:"retries"`
 	Routes      *ebpf.MapSpec `ebpf:"routes"`
@@ -309,6 +316,7 @@ type fastMapSpecs struct {
 	Stirred     *ebpf.MapSpec `ebpf:"stirred"`
 	Treated     *ebpf.MapSpec `ebpf:"treated"`
 	Visits      *ebpf.MapSpec `ebpf:"visits"`
+	Waiting     *ebpf.MapSpec `ebpf:"waiting"`
 	Watched     *ebpf.MapSpec `ebpf:"watched"`
 	Welcomes    *ebpf.MapSpec `ebpf:"welcomes"`
 }
@@ -323,6 +331,7 @@ type fastVariableSpecs struct {
 	Cookie       *ebpf.VariableSpec `ebpf:"cookie"`
 	HalfClosedMs *ebpf.VariableSpec `ebpf:"half_closed_ms"`
 	HasNat       *ebpf.VariableSpec `ebpf:"has_nat"`
+	HasPlain     *ebpf.VariableSpec `ebpf:"has_plain"`
 	HasRules     *ebpf.VariableSpec `ebpf:"has_rules"`
 	HasVisits    *ebpf.VariableSpec `ebpf:"has_visits"`
 	Hold         *ebpf.VariableSpec `ebpf:"hold"`
@@ -337,6 +346,7 @@ type fastVariableSpecs struct {
 	Port         *ebpf.VariableSpec `ebpf:"port"`
 	Secret       *ebpf.VariableSpec `ebpf:"secret"`
 	TakesLarge   *ebpf.VariableSpec `ebpf:"takes_large"`
+	ToMerge      *ebpf.VariableSpec `ebpf:"to_merge"`
 	UdpLeft      *ebpf.VariableSpec `ebpf:"udp_left"`
 	Vni          *ebpf.VariableSpec `ebpf:"vni"`
 	Vxlan        *ebpf.VariableSpec `ebpf:"vxlan"`
@@ -365,13 +375,14 @@ func (o *fastObjects) Close() error {
 // It can be passed to loadFastObjects or ebpf.CollectionSpec.LoadAndAssign.
 type fastMaps struct {
 	Calls       *ebpf.Map `ebpf:"calls"`
+	Carried     *ebpf.Map `ebpf:"carried"`
 	Copies      *ebpf.Map `ebpf:"copies"`
 	Crossing    *ebpf.Map `ebpf:"crossing"`
 	Fins        *ebpf.Map `ebpf:"fins"`
 	Generations *ebpf.Map `ebpf:"generations"`
-	InTurn      *ebpf.Map `ebpf:"in_turn"`
 	Paused      *ebpf.Map `ebpf:"paused"`
 	Peers       *ebpf.Map `ebpf:"peers"`
+	PlainDevs   *ebpf.Map `ebpf:"plain_devs"`
 	Recent      *ebpf.Map `ebpf:"recent"`
 	Retries     *ebpf.Map `ebpf:"retries"`
 	Routes      *ebpf.Map `ebpf:"routes"`
@@ -382,6 +393,7 @@ type fastMaps struct {
 	Stirred     *ebpf.Map `ebpf:"stirred"`
 	Treated     *ebpf.Map `ebpf:"treated"`
 	Visits      *ebpf.Map `ebpf:"visits"`
+	Waiting     *ebpf.Map `ebpf:"waiting"`
 	Watched     *ebpf.Map `ebpf:"watched"`
 	Welcomes    *ebpf.Map `ebpf:"welcomes"`
 }
@@ -389,13 +401,14 @@ type fastMaps struct {
 func (m *fastMaps) Close() error {
 	return _FastClose(
 		m.Calls,
+		m.Carried,
 		m.Copies,
 		m.Crossing,
 		m.Fins,
 		m.Generations,
-		m.InTurn,
 		m.Paused,
 		m.Peers,
+		m.PlainDevs,
 		m.Recent,
 		m.Retries,
 		m.Routes,
@@ -406,6 +419,7 @@ func (m *fastMaps) Close() error {
 		m.Stirred,
 		m.Treated,
 		m.Visits,
+		m.Waiting,
 		m.Watched,
 		m.Welcomes,
 	)
@@ -421,6 +435,7 @@ type fastVariables struct {
 	Cookie       *ebpf.Variable `ebpf:"cookie"`
 	HalfClosedMs *ebpf.Variable `ebpf:"half_closed_ms"`
 	HasNat       *ebpf.Variable `ebpf:"has_nat"`
+	HasPlain     *ebpf.Variable `ebpf:"has_plain"`
 	HasRules     *ebpf.Variable `ebpf:"has_rules"`
 	HasVisits    *ebpf.Variable `ebpf:"has_visits"`
 	Hold         *ebpf.Variable `ebpf:"hold"`
@@ -435,6 +450,7 @@ type fastVariables struct {
 	Port         *ebpf.Variable `ebpf:"port"`
 	Secret       *ebpf.Variable `ebpf:"secret"`
 	TakesLarge   *ebpf.Variable `ebpf:"takes_large"`
+	ToMerge      *ebpf.Variable `ebpf:"to_merge"`
 	UdpLeft      *ebpf.Variable `ebpf:"udp_left"`
 	Vni          *ebpf.Variable `ebpf:"vni"`
 	Vxlan        *ebpf.Variable `ebpf:"vxlan"`

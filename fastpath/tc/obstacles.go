@@ -5,18 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"time"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/link"
-	"github.com/safchain/ethtool"
 	"github.com/vishvananda/netlink"
 	vnl "github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/kernel/nft"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
 // obstacles say why the host bypass would give another result than the host's IP stack, for each
@@ -55,7 +52,7 @@ func (d *Dataplane) allowed(noOffload bool) (underlay, *obstacles) {
 	if u.index != 0 {
 		// The kernel sends no notices of programs, and those of tables don't name the hooks.
 		err := nl.Do(d.cfg.Host, func() error {
-			programs, err := otherPrograms(u)
+			programs, err := d.hostRules.otherPrograms(u)
 			o = o.or(programs)
 			if err = errors.Join(err, d.hostRules.update(u)); err == nil {
 				o = o.or(d.hostRules.obstacles)
@@ -109,24 +106,21 @@ func offloadsTunnels(l netlink.Link) bool {
 	if l.Type() == "veth" {
 		return false
 	}
-	e, err := ethtool.NewEthtool()
-	if err != nil {
-		return true
-	}
-	defer e.Close()
-	features, err := e.FeaturesWithState(l.Attrs().Name)
-	offload, known := features["tx-udp_tnl-segmentation"]
-	return err != nil || !known || offload.Available || offload.Active
+	offload, err := nl.TunnelOffload(l.Attrs().Name)
+	return err != nil || offload.Available || offload.Active
 }
 
 // otherPrograms looks for others' programs at the device's ingress. Those behind shoal_receive would miss
 // packets, and those before it may end the chain.
-func otherPrograms(u underlay) (obstacles, error) {
+func (h *hostRules) otherPrograms(u underlay) (obstacles, error) {
 	all, err := link.QueryPrograms(link.QueryOptions{Target: u.index, Attach: ebpf.AttachTCXIngress})
 	if err != nil {
 		return obstacles{}, fmt.Errorf("list eBPF programs: %w", err)
 	}
 	for _, a := range all.Programs {
+		if a.ID == h.own {
+			continue
+		}
 		p, err := ebpf.NewProgramFromID(a.ID)
 		if err != nil {
 			continue // it has just ended
@@ -138,52 +132,36 @@ func otherPrograms(u underlay) (obstacles, error) {
 		if info.Name != progReceive {
 			return obstacles{receive: fmt.Sprintf("device %s has eBPF program %d at its ingress", u.name, a.ID)}, nil
 		}
+		h.own = a.ID
 	}
 	return obstacles{}, nil
 }
 
-// legacyPeriod is the least time between two readings of tables that may not have changed.
-const legacyPeriod = 500 * time.Millisecond
-
 // hostRules is what was last found in the host's rules.
 type hostRules struct {
-	of         underlay
-	generation uint32
-	next       time.Time // the earliest time of the next reading
+	of    underlay
+	watch nft.RulesWatch
 	obstacles
+	own ebpf.ProgramID // of the last shoal_receive that was found at the device
 }
 
-// update reads the tables again if they may have changed. It must be called in the host's namespace. Huge
-// tables may change all the time, so it reads at most a thousand rules a second on average.
+// update reads the tables again if they may have changed. It must be called in the host's namespace.
 func (h *hostRules) update(u underlay) error {
-	generation, err := nft.Generation()
-	// The tables of iptables-legacy have no generation.
-	same := generation == h.generation && (time.Since(h.next) < legacyPeriod || nft.LegacyTables() == nil)
-	if err != nil || h.of == u && (same || time.Now().Before(h.next)) {
+	if h.of != u {
+		h.of, h.watch = u, nft.RulesWatch{}
+	}
+	rules, err := h.watch.Changed()
+	if rules == nil {
 		return err
 	}
-	rules, err := nft.ReadRules()
-	if err != nil {
-		return err
-	}
-	why := func(p *nft.Packet, atDevice string, points ...string) string {
-		if chain := rules.DeviceChain(atDevice, u.name); chain != "" {
+	atDevice := func(point string) string {
+		if chain := rules.DeviceChain(point, u.name); chain != "" {
 			return chain + " filters on device " + u.name
-		}
-		p.Untracked, p.IsLocal = true, func(a netip.Addr) bool { return a == u.addr }
-		for _, point := range points {
-			if chain := rules.Meter(point, p); chain != "" {
-				return chain + " has to see each VXLAN packet"
-			}
 		}
 		return ""
 	}
-	udp := []byte{0, 0, byte(u.port >> 8), byte(u.port), 0, 0, 0, 0}
-	other := netip.AddrFrom4([4]byte{192, 0, 2, 1}) // RFC 5737; it stands for any node
-	sent, received := nft.NewPacket(u.addr, other, unix.IPPROTO_UDP, udp), nft.NewPacket(other, u.addr, unix.IPPROTO_UDP, udp)
-	sent.OIF, sent.OIFIndex, received.IIF, received.IIFIndex = u.name, u.index, u.name, u.index
-	o := obstacles{why(sent, nft.Egress, reserved.Output, reserved.Postrouting), why(received, nft.Ingress, reserved.Prerouting, reserved.Input)}
-	*h = hostRules{u, generation, time.Now().Add(time.Duration(rules.Len()) * time.Millisecond), o}
+	sent, received := rules.TunnelMeters(netip.AddrPortFrom(u.addr, u.port), u.name, u.index)
+	h.obstacles = obstacles{atDevice(nft.Egress), atDevice(nft.Ingress)}.or(obstacles{sent, received})
 	return nil
 }
 

@@ -2,6 +2,7 @@ package tc
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -16,9 +17,10 @@ import (
 // place is what a namespace has to do with the programs.
 type place struct {
 	constants
-	devices []device // the egress link first, then tasks' veths, and the VXLAN device last
-	outPeer int      // index of the host's end of the egress link
-	sysctl  string   // one that isn't as in sysctls
+	devices  []device // the egress link and the device of plain TCP first, then tasks' veths, and the VXLAN device last
+	outPeer  int      // index of the host's end of the egress link
+	plainDev int      // index of the device of plain TCP, if it is up
+	sysctl   string   // one that isn't as in sysctls
 }
 
 // others returns the programs of the fast path whose filters don't have a name.
@@ -88,6 +90,7 @@ func (p place) lookAgain(changed map[int]bool) (place, error) {
 const (
 	rankOther = iota
 	rankOut
+	rankPlain
 	rankTask
 	rankVXLAN
 )
@@ -98,6 +101,8 @@ func rank(l netlink.Link) int {
 		return rankVXLAN
 	case name == reserved.DevOut:
 		return rankOut
+	case name == reserved.DevPlain:
+		return rankPlain
 	case strings.HasPrefix(name, reserved.DevTask):
 		return rankTask
 	}
@@ -122,6 +127,8 @@ func placeWith(known []device, links []netlink.Link) (p place, err error) {
 			p.vxlan, p.vni = uint32(v.Index), uint32(v.VxlanId)
 		} else if rank(d.Link) == rankOut {
 			p.wayOut, p.outPeer = uint32(d.Attrs().Index), d.Attrs().ParentIndex
+		} else if rank(d.Link) == rankPlain && d.Attrs().Flags&net.FlagUp != 0 {
+			p.plainDev = d.Attrs().Index
 		}
 	}
 	return p, err

@@ -32,16 +32,16 @@ const (
 
 // constants are those of the programs of one network, or of the underlay. bpf/ describes them.
 type constants struct {
-	vxlan, wayOut, hostEnd, vni uint32
-	udpLeft, youngLeft, hold    uint32
-	openMS, halfClosedMS, calm  uint32
-	cookie                      uint64
-	port                        uint16
-	maySend, visits, rules      bool
-	lacks                       Lacks
-	owner                       uint64        // Dataplane.id, if the programs need that Dataplane's maps
-	shared                      [2]ebpf.MapID // of the maps of Sockets; zero: the node has none
-	jiffy                       time.Duration
+	vxlan, wayOut, hostEnd, vni   uint32
+	udpLeft, youngLeft, hold      uint32
+	openMS, halfClosedMS, calm    uint32
+	cookie                        uint64
+	port                          uint16
+	maySend, visits, rules, plain bool
+	lacks                         Lacks
+	owner                         uint64        // Dataplane.id, if the programs need that Dataplane's maps
+	shared                        [2]ebpf.MapID // of the maps of Sockets; zero: the node has none
+	jiffy                         time.Duration
 }
 
 // hold is how long the programs keep an answer of the kernel.
@@ -178,7 +178,7 @@ func (ps *programs) load(name string) error {
 		"node_mark": spec.NodeMarkBase, "node_table": uint32(reserved.TableReplies),
 		"bypass_mark": reserved.MarkBypass, "by_kernel": reserved.IndexBypass, "in_sockets": ps.shared[0] != 0, "has_nat": hasNAT(types),
 		"has_visits": ps.visits, "takes_large": !ps.lacks.Large, "young_left": ps.youngLeft,
-		"has_rules": ps.rules, "secret": ps.owner, "on_trial": reserved.IndexRules,
+		"has_plain": ps.plain, "to_merge": reserved.IndexMerge, "has_rules": ps.rules, "secret": ps.owner, "on_trial": reserved.IndexRules,
 	} {
 		if err := object.Variables[key].Set(v); err != nil {
 			return fmt.Errorf("constant %s: %w", key, err)

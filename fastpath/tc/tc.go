@@ -27,7 +27,7 @@ import (
 // Config of a Dataplane. The zero value is ready.
 type Config struct {
 	Notices *nl.Notices // tell what changed; nil: everything is read in every Observe
-	Bypass  bool        // use visits, and the host bypass if the kernel has it
+	Bypass  bool        // use visits and plain TCP, and the host bypass if the kernel has it
 	Lacks   Lacks       // what to do without, beside what the kernel lacks
 	Host    string      // the node's network namespace; "": this process's
 	Sockets *Sockets    // nil: the node doesn't balance in sockets
@@ -82,7 +82,7 @@ func New(cfg Config) *Dataplane {
 func (d *Dataplane) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	err := errors.Join(d.attached.close(), d.forgetPeers(anyVNI), d.visits.close())
+	err := errors.Join(d.attached.close(), d.forgetPeers(anyVNI), d.endOffers(), d.visits.close())
 	for _, m := range d.maps {
 		err = errors.Join(err, m.Close())
 	}
@@ -105,7 +105,7 @@ func Probe() error {
 		if err != nil {
 			return err
 		}
-		c.vxlan, c.wayOut, c.shared[0], c.visits, c.rules = 1, 2, 1, true, true
+		c.vxlan, c.wayOut, c.shared[0], c.visits, c.rules, c.plain = 1, 2, 1, true, true, true
 		d := New(Config{})
 		ps := d.programs(c)
 		defer ps.close()
@@ -163,7 +163,9 @@ func (d *Dataplane) Observe(ctx context.Context, want fastpath.State) (out fastp
 			if delete(d.ruled, w.Netns); p.rules {
 				d.ruled[w.Netns] = p.filter()
 			}
-			have.Fault = p.fault()
+			if have.Fault = p.fault(); have.Fault == "" && d.offeredTo(p) != p.offerTo() {
+				have.Fault = "the programs have another device for plain TCP"
+			}
 			have.Fast = w.Fast && have.Fault == ""
 		}
 		out.Networks = append(out.Networks, have)
@@ -193,7 +195,7 @@ func (d *Dataplane) plan(w fastpath.Network, at place) plan {
 	p := plan{place: at, fast: w.Fast && at.vxlan != 0}
 	p.calm, p.shared, p.lacks = d.calm, d.sharedIDs, d.cfg.Lacks
 	p.visits, p.rules = p.fast && w.Bypass && d.cfg.Bypass, p.fast && w.Policed
-	if p.visits || p.rules {
+	if p.plain = p.fast && w.Plain && d.cfg.Bypass; p.visits || p.rules || p.plain {
 		p.owner = d.id
 	}
 	if end, ok := d.host.ends[at.outPeer]; ok {
@@ -207,7 +209,7 @@ func (d *Dataplane) plan(w fastpath.Network, at place) plan {
 
 // filter is the name of the plan's filters.
 func (p plan) filter() string {
-	if p.rules && p.hostEnd == 0 {
+	if p.hostEnd == 0 {
 		return p.name(reserved.FastPath) + reserved.NoBypass
 	}
 	return p.name(reserved.FastPath)
@@ -216,9 +218,9 @@ func (p plan) filter() string {
 // sides returns where a device should have a program.
 func (p plan) sides(d device) []uint32 {
 	switch name, bypass := d.Attrs().Name, p.hostEnd != 0; {
-	case !p.fast, !bypass && strings.HasPrefix(name, reserved.DevEgress):
+	case !p.fast, !bypass && strings.HasPrefix(name, reserved.DevEgress), !p.plain && name == reserved.DevPlain:
 		return nil
-	case (bypass || p.rules) && name == reserved.DevVXLAN, p.rules && strings.HasPrefix(name, reserved.DevTask):
+	case (bypass || p.rules || p.offerTo() != 0) && name == reserved.DevVXLAN, (p.rules || !bypass) && strings.HasPrefix(name, reserved.DevTask):
 		return []uint32{ingress, egress}
 	}
 	return []uint32{ingress}
@@ -321,8 +323,11 @@ func (d *Dataplane) setInside(p plan, ps *programs) error {
 	}
 	name, of := p.filter(), map[uint32]string{ingress: progFast, egress: progSend}
 	var errs []error
+	if p.offerTo() == 0 {
+		errs = append(errs, d.offer(p))
+	}
 	// Without the bypass, the first device is the VXLAN device, whose earlier egress program may find peers.
-	if p.hostEnd == 0 && p.vxlan != 0 && (!p.rules || p.devices[0].program(egress, name) == 0) {
+	if p.hostEnd == 0 && p.vxlan != 0 && (!p.rules && !p.plain || p.devices[0].program(egress, name) == 0) {
 		errs = append(errs, p.devices[0].clear(egress), d.forgetPeers(p.vni))
 	}
 	for _, dev := range p.devices {
@@ -331,5 +336,8 @@ func (d *Dataplane) setInside(p plan, ps *programs) error {
 			break
 		}
 	}
-	return errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	return d.offer(p) // last, because the device needs its program to return packets
 }

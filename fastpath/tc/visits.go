@@ -13,6 +13,7 @@ import (
 	vnl "github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
@@ -147,7 +148,7 @@ func (d *Dataplane) watchVisits() error {
 		if d.visits.timer != nil {
 			// A visit that stays goes on working, until the next sweep. Without a lease, conntrack gets the connections.
 			_, _ = d.visits.lease(), d.visits.sweep(false)
-			d.visits.timer.Reset(visitPeriod)
+			d.visits.timer.Reset(sleep.UntilBeat(visitPeriod))
 		}
 	})
 	d.visits.watched = d.maps["watched"]

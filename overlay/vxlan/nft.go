@@ -166,7 +166,11 @@ func filterRules(o overlay.Filter) nft.Ruleset {
 			r(nft.IIF(task), nft.OIF(out), nft.Accept),
 			r(nft.IIF(out), nft.OIF(task), ctEstablished, nft.Accept),
 			r(published, nft.Accept),
+			r(nft.IIF(out), nft.OIF(vx), ctEstablished, nft.Accept),
 		)
+		for _, p := range overlay.ParsePrefixes(o.Subnets) { // only the stand-ins of backends are routed there
+			forward = append(forward, r(nft.IIF(vx), nft.OIF(out), daddr(p), nft.Accept))
+		}
 	}
 	forward = append(forward, r(nft.Because(whyForward, nft.Drop))) // as the policy, but counted
 	source := []nft.Rule{
@@ -408,6 +412,8 @@ func observeRedirect(o overlay.Redirect) (*overlay.Redirect, error) {
 	if err != nil || t == nil {
 		return nil, err
 	}
-	o.Fault = redirectRules(o).Fault(t)
-	return &o, nil
+	if o.Fault = redirectRules(o).Fault(t); o.Fault == "" {
+		o.Fault, err = answersFault(o)
+	}
+	return &o, err
 }

@@ -11,18 +11,35 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/spec"
 )
 
 // Prober asks the namespaces of spec.PathNetwork on other nodes for an echo. It is
 // for one goroutine.
 type Prober struct {
-	fd       int
-	netns    string
-	dev, ino uint64 // of the namespace that the socket is in
-	id       uint16 // of its echoes, among those of all sockets of the namespace
+	fd    int
+	space socketSpace
+	id    uint16 // of its echoes, among those of all sockets of the namespace
 
 	server *discarder // nil: it serves no probes of TCP
+}
+
+// socketSpace is the namespace that a socket was opened in.
+type socketSpace struct {
+	name     string
+	dev, ino uint64
+}
+
+// entered returns the namespace of the calling thread, which has a name.
+func entered(name string) (socketSpace, error) {
+	var st unix.Stat_t
+	err := unix.Stat("/proc/thread-self/ns/net", &st)
+	return socketSpace{name, uint64(st.Dev), st.Ino}, err //nolint:unconvert // 32 bits on mips
+}
+
+// named reports whether the name still stands for that namespace.
+func (ns socketSpace) named() bool {
+	var st unix.Stat_t
+	return unix.Stat(nl.Path(ns.name), &st) == nil && uint64(st.Dev) == ns.dev && st.Ino == ns.ino //nolint:unconvert // 32 bits on mips
 }
 
 // ErrGone: the namespace of a Prober was removed, or made anew. The Prober has to be
@@ -31,13 +48,12 @@ var ErrGone = errors.New("the namespace was replaced")
 
 // OpenProber opens a raw ICMP socket in a namespace.
 func OpenProber(netns string) (*Prober, error) {
-	p := &Prober{fd: -1, netns: netns, id: uint16(rand.Uint32())}
+	p := &Prober{fd: -1, id: uint16(rand.Uint32())}
 	err := nl.Do(netns, func() error {
-		var st unix.Stat_t
-		if err := unix.Stat("/proc/thread-self/ns/net", &st); err != nil {
+		var err error
+		if p.space, err = entered(netns); err != nil {
 			return err
 		}
-		p.dev, p.ino = uint64(st.Dev), st.Ino
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_ICMP)
 		if err != nil {
 			return os.NewSyscallError("socket", err)
@@ -59,8 +75,7 @@ func OpenProber(netns string) (*Prober, error) {
 
 // Check returns ErrGone if the namespace of the Prober is not that of its name.
 func (p *Prober) Check() error {
-	var st unix.Stat_t
-	if err := unix.Stat(spec.NetnsDir+"/"+p.netns, &st); err != nil || uint64(st.Dev) != p.dev || st.Ino != p.ino {
+	if !p.space.named() {
 		return ErrGone
 	}
 	return nil
@@ -119,14 +134,7 @@ func echo(id, seq uint16, size int) []byte {
 	if n := size&^1 - len(b); n > 0 { // the checksum below takes pairs
 		b = append(b, make([]byte, n)...)
 	}
-	var sum uint32
-	for i := 0; i < len(b); i += 2 {
-		sum += uint32(b[i])<<8 | uint32(b[i+1])
-	}
-	for sum > 0xffff {
-		sum = sum>>16 + sum&0xffff
-	}
-	binary.BigEndian.PutUint16(b[2:], ^uint16(sum))
+	binary.BigEndian.PutUint16(b[2:], nl.Checksum(b))
 	return b
 }
 

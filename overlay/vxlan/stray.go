@@ -144,7 +144,8 @@ func (d *Dataplane) reportStrays(have *overlay.State, w *wants, p *place) {
 		}
 		for name, l := range p.links {
 			a := l.Attrs()
-			if a.Flags&net.FlagLoopback != 0 || oursLink(l) || onLAN(l) || w.names(name) || slices.Contains(fallback, name) && a.Flags&net.FlagUp == 0 {
+			if a.Flags&net.FlagLoopback != 0 || oursLink(l) || onLAN(l) || w.names(name) || w.network != "" && name == reserved.DevPlain ||
+				slices.Contains(fallback, name) && a.Flags&net.FlagUp == 0 {
 				continue
 			}
 			have.Add(overlay.Remark{Netns: w.ns, What: fmt.Sprintf("device %s is not Shoal's: remove it with 'ip -n %s link del %s', or take it back with 'ip -n %s link set %s netns 1'", name, w.ns, name, w.ns, name)})

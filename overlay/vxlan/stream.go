@@ -40,14 +40,14 @@ const (
 // Serve takes the other nodes' probes of TCP until the Prober is closed.
 func (p *Prober) Serve() error {
 	var l net.Listener
-	err := nl.Do(p.netns, func() (err error) {
+	err := nl.Do(p.space.name, func() (err error) {
 		if err = nl.SetChecksumOffload(overlay.VXLANDev, false); err == nil {
 			l, err = net.Listen("tcp4", ":"+strconv.Itoa(streamPort))
 		}
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("answer probes of TCP in namespace %s: %w", p.netns, err)
+		return fmt.Errorf("answer probes of TCP in namespace %s: %w", p.space.name, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p.server = &discarder{listener: l, cancel: cancel}
@@ -111,7 +111,7 @@ func (p *Prober) Stream(ctx context.Context, to []netip.Addr, offload bool, resu
 			unix.Close(s.fd)
 		}
 	}()
-	err := nl.Do(p.netns, func() error {
+	err := nl.Do(p.space.name, func() error {
 		if err := nl.SetChecksumOffload(overlay.VXLANDev, false); err != nil {
 			return err
 		}
@@ -126,7 +126,7 @@ func (p *Prober) Stream(ctx context.Context, to []netip.Addr, offload bool, resu
 		return writeStreams(ctx, streams, offload)
 	})
 	if err != nil {
-		return fmt.Errorf("probe TCP in namespace %s: %w", p.netns, err)
+		return fmt.Errorf("probe TCP in namespace %s: %w", p.space.name, err)
 	}
 	awaitStreams(ctx, streams, streamLooks, func(i *unix.TCPInfo) bool { return i.Unacked+i.Notsent_bytes == 0 }, os.ErrDeadlineExceeded)
 	if err := ctx.Err(); err != nil {

@@ -296,7 +296,7 @@ func (d *Dataplane) put(ctx context.Context, op overlay.Op) error {
 	case overlay.Filter:
 		return d.do(o.Netns, func() error { return putFilter(o) })
 	case overlay.Redirect:
-		return d.do(o.Netns, func() error { return redirectRules(o).Write() })
+		return d.do(o.Netns, func() error { return putRedirect(o) })
 	case overlay.Guard:
 		return d.do(o.Netns, func() error { return putGuard(o) })
 	case overlay.VXLAN:
@@ -346,7 +346,7 @@ func (d *Dataplane) del(op overlay.Op) error {
 	case overlay.Filter:
 		return d.do(o.Netns, func() error { return delTable(filterTable) })
 	case overlay.Redirect:
-		return d.do(o.Netns, func() error { return delTable(redirectTable) })
+		return d.do(o.Netns, func() error { return errors.Join(delTable(redirectTable), delTable(answersTable)) })
 	case overlay.Guard:
 		return d.do(o.Netns, func() error { return delGuard(o) })
 	case overlay.VXLAN:

@@ -4,6 +4,7 @@
 
 #include "cargo.h"
 #include "datagrams.h"
+#include "plain.h"
 #include "rules.h"
 
 const volatile __u32 vxlan;    // index of the network's VXLAN device
@@ -23,11 +24,18 @@ const volatile bool takes_large;  // the kernel has ADJ_ROOM_DECAP_L4_UDP
 #define FOR_WIRE (bypass_mark | 3)   // encapsulated; cb[0] has the underlay's device
 #define FOR_KERNEL (bypass_mark | 4) // left to the VXLAN device
 #define ANSWER (bypass_mark | 5)     // for the rules: reserved.MarkAnswer
+#define RETURNED (bypass_mark | 6)   // for VXLAN after all: reserved.MarkPlainReturned
+#define ARRIVED (bypass_mark | 7)    // from another node: reserved.MarkPlainArrived
+#define ALIVE (bypass_mark | 8)      // only tells of an outer connection: reserved.MarkPlainAlive
+#define MERGED (bypass_mark | 9)     // back from GRO: reserved.MarkPlainMerged
+#define OFFERED (bypass_mark | 10)   // for the device of plain TCP
+#define UNMERGED (bypass_mark | 11)  // RECEIVED, and worth a detour through GRO
 
 #define ADJ_ROOM_DECAP_L3_IPV6 (1 << 8) // BPF_F_ADJ_ROOM_DECAP_L3_IPV6
 #define ADJ_ROOM_DECAP_L4_UDP (1 << 10) // BPF_F_ADJ_ROOM_DECAP_L4_UDP
 #define VXLAN_FLAGS bpf_htonl(1 << 27)  // RFC 7348, section 5
 #define PACKET_HOST 0
+#define FULL_SIZE 1200 // bytes of a packet that has probably filled the MTU
 #define PAUSE (50 * hold) // of the bypass, after a packet was lost in it
 #define TREATED_NS (30 * 1000000000ull)
 
@@ -71,6 +79,7 @@ struct {
 struct copy {
 	__u64 jiffy;
 	__u64 behind_until; // jiffies: see stays_behind
+	__u64 whole_until, split_until; // jiffies: see is_unmerged
 	struct peer_key key;
 	__u32 ids; // for the IP headers of packets to it
 	struct peer peer;
@@ -247,16 +256,27 @@ __noinline int encapsulate(struct __sk_buff *skb)
 
 // shoal_send is at the egress of a network's VXLAN device. It takes TCP that has passed the network's rules
 // to the bypass, and tags other packets for shoal_learn. A datagram would lose its place in the queue on that way.
-// In a network with rules of services it is at the egress of tasks' devices too, for the seals.
+// It also offers TCP to the device of plain TCP.
+// It is at the egress of tasks' devices too: for the seals, and without the bypass for the order of datagrams.
 SEC("tc")
 int shoal_send(struct __sk_buff *skb)
 {
 	seal_tried(skb);
-	if (!host_end || skb->ifindex != vxlan)
+	if (skb->ifindex != vxlan) {
+		has_met_rules(skb);
 		return TC_ACT_UNSPEC;
+	}
 	bool for_kernel = skb->mark == FOR_KERNEL;
 	if (for_kernel)
 		skb->mark = 0;
+	__u32 plain = has_plain && !for_kernel ? plain_dev(skb) : 0;
+	if (plain) {
+		note_carried(skb, 2); // this packet waits in a queue, and small ones must not overtake it
+		skb->mark = OFFERED;
+		return bpf_redirect(plain, BPF_F_INGRESS);
+	}
+	if (!host_end)
+		return TC_ACT_UNSPEC;
 	const struct ethhdr *eth = first(skb, ETH_HLEN);
 	struct cargo load;
 	if (!eth || !read_cargo(skb, 0, &load))
@@ -359,6 +379,19 @@ static __always_inline bool stays_behind(struct __sk_buff *skb, const struct car
 	return now < c->behind_until && (skb->gso_size || load->flags & FIN || skb->len > sizeof(struct outer) + load->headers);
 }
 
+// is_unmerged tells whether a packet belongs to a stream that the card delivers in pieces. Each piece would cost
+// the task's TCP as much as a large packet. Data after a full packet must not overtake it.
+static __always_inline bool is_unmerged(struct __sk_buff *skb, const struct cargo *load, struct copy *c, __u64 now)
+{
+	if (skb->gso_size)
+		c->whole_until = now + 10 * hold;
+	if (now < c->whole_until)
+		return false;
+	if (load->size >= FULL_SIZE)
+		c->split_until = now + 2;
+	return now < c->split_until && (load->flags & FIN || skb->len > sizeof(struct outer) + load->headers);
+}
+
 // shoal_receive is at the ingress of the underlay's device. It decapsulates what comes from where
 // the kernel sends a peer's packets to, while the kernel accepts that peer's packets.
 SEC("tcx/ingress")
@@ -367,7 +400,7 @@ int shoal_receive(struct __sk_buff *skb)
 	struct cargo load;
 	const struct tunneled *t = in_tunnel(skb, &load);
 	if (t && load.proto == IPPROTO_UDP) {
-		set_in_turn(true); // a CPU finishes one device's batch before it takes another device's packets
+		set_waiting(NULL); // a CPU finishes one device's batch before it takes another device's packets
 		return TC_ACT_UNSPEC;
 	}
 	if (!t || skb->pkt_type != PACKET_HOST || !may_bypass(&load))
@@ -378,6 +411,7 @@ int shoal_receive(struct __sk_buff *skb)
 		return TC_ACT_UNSPEC;
 	const struct peer *p = &c->peer;
 	__u64 now = bpf_jiffies64();
+	__u32 mark = is_unmerged(skb, &load, c, now) ? UNMERGED : RECEIVED;
 	if (now >= p->heard_until || now >= p->sent_until || p->dev != skb->ifindex || stays_behind(skb, &load, c, now))
 		return TC_ACT_UNSPEC;
 	const struct outer *sent = (const void *)p->headers;
@@ -399,7 +433,7 @@ int shoal_receive(struct __sk_buff *skb)
 					(load.ipv6 ? ADJ_ROOM_DECAP_L3_IPV6 : 0)))
 		return TC_ACT_UNSPEC;
 	bpf_csum_level(skb, BPF_CSUM_LEVEL_DEC); // the device may have checked the outer checksum only
-	return cross(skb, p->host_end, RECEIVED);
+	return cross(skb, p->host_end, mark);
 }
 
 // restore_macs completes the work of shoal_receive.

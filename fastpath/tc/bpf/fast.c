@@ -168,8 +168,12 @@ static __always_inline int forward(struct __sk_buff *skb, __u32 from)
 	if (!dev)
 		return in_sockets && p.proto == IPPROTO_TCP && from != vxlan && from != way_out ? rescue(skb) : TC_ACT_UNSPEC;
 	skb->mark = 0;
-	if (dev == vxlan)
+	if (dev == vxlan) {
+		__u32 plain = has_plain && p.proto == IPPROTO_TCP ? plain_dev(skb) : 0;
+		if (plain)
+			return offer(skb, plain);
 		return host_end ? encapsulate(skb) : bpf_redirect(vxlan, 0);
+	}
 	// bpf_redirect_peer overtakes packets that met the rules, which wait in the veth's queue. TCP puts data
 	// back in order, but a reset that overtakes the handshake's ACK hides the connection from its server.
 	return p.proto == IPPROTO_TCP && !(p.flags & RST) ? bpf_redirect_peer(dev, 0) : bpf_redirect(dev, 0);
@@ -180,18 +184,35 @@ SEC("tc")
 int shoal_fast(struct __sk_buff *skb)
 {
 	__u32 from = skb->ifindex;
-	bool received = false; // by the bypass, in place of the VXLAN device
-	if (host_end && from == way_out) {
+	bool received = false; // by the bypass or as plain TCP, in place of the VXLAN device
+	if (has_plain && skb->mark >= RETURNED && skb->mark <= OFFERED) {
+		if (skb->mark == OFFERED)
+			return offer(skb, from);
+		if (skb->mark == RETURNED) {
+			skb->mark = 0;
+			return host_end ? encapsulate(skb) : to_kernel(skb);
+		}
+		if (skb->mark != MERGED)
+			note_carried(skb, CARRIED);
+		if (skb->mark == ALIVE)
+			return TC_ACT_STOLEN;
+		bpf_skb_change_type(skb, PACKET_HOST); // without this program, the namespace drops the packet
+		received = true;
+	} else if (host_end && from == way_out) {
 		if (skb->mark == TO_SEND) {
 			skb->priority = skb->cb[0];
 			return encapsulate(skb);
 		}
-		if (skb->mark == RECEIVED) {
+		if (skb->mark == RECEIVED || skb->mark == UNMERGED) {
 			set_crossing(false);
 			if (!restore_macs(skb))
 				return TC_ACT_SHOT; // never: it had these headers
+			__u32 plain = has_plain && skb->mark == UNMERGED ? plain_index() : 0;
+			if (plain) {
+				skb->tc_index = to_merge;
+				return bpf_redirect(plain, 0);
+			}
 			received = true;
-			from = vxlan;
 		}
 	} else if (from == vxlan && skb->mark == RECEIVED) {
 		skb->mark = 0;
@@ -200,10 +221,14 @@ int shoal_fast(struct __sk_buff *skb)
 		return TC_ACT_UNSPEC;
 	}
 
+	if (received) {
+		skb->mark = RECEIVED;
+		from = vxlan;
+	}
 	if (has_rules)
 		skb->tc_index = 0; // a task may have set it
 	if (!host_end && from != vxlan)
-		set_in_turn(true);
+		set_waiting(NULL);
 	bool for_node = skb->pkt_type == PACKET_HOST;
 	if (host_end && from == vxlan && !received && for_node)
 		heard(skb);
@@ -212,6 +237,6 @@ int shoal_fast(struct __sk_buff *skb)
 		return verdict;
 	if (received)
 		return bpf_redirect(vxlan, BPF_F_INGRESS);
-	set_in_turn(false);
+	set_waiting(skb);
 	return TC_ACT_UNSPEC;
 }

@@ -1,0 +1,201 @@
+package host
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/feature/plaintcp"
+	"github.com/shoalnet/shoal/internal/kernel/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// aheadBy is how far ahead a keepalive can be: a quarter of its window.
+const aheadBy = 1 << 28
+
+// carrier implements plaintcp.Carrier.
+type carrier struct {
+	hub           *hub
+	number        uint32
+	local, remote netip.AddrPort
+	inner, outer  plainKey
+	start         plaintcp.Position // of the socket
+	changed       chan struct{}     // size 1
+}
+
+// Carry implements plaintcp.Kernel.
+func (k *Kernel) Carry(ctx context.Context, conn net.Conn, t plaintcp.Terms) (plaintcp.Carrier, error) {
+	h := k.hub.Load()
+	if h == nil {
+		return nil, plaintcp.ErrNotReady
+	}
+	if err := silence(ctx, conn); err != nil {
+		return nil, fmt.Errorf("wait for the other node's acknowledgement: %w", err)
+	}
+	outer, err := k.Position(conn)
+	if err != nil {
+		return nil, err
+	}
+	c := &carrier{hub: h, start: outer, changed: make(chan struct{}, 1)}
+	c.local, c.remote = ends(conn)
+	card, err := h.cardTo(c.local.Addr(), c.remote.Addr())
+	if err != nil {
+		return nil, err
+	}
+	v := plainConn{
+		Inner: keyOf(t.Dst, t.Src, 0, 0).Flow, Outer: keyOf(c.local, c.remote, 0, 0).Flow, Card: uint32(card),
+		Shift: outer.Seq - t.Seq, PeerShift: outer.Ack - t.Ack, Size: uint32(t.Size), Secret: t.Secret,
+		Sent: t.Seq, Acked: t.Ack, Got: t.Ack, PeerAcked: t.Seq,
+	}
+	macs := slices.Concat(spec.VTEPMAC(t.Self), spec.VTEPMAC(t.Node))
+	for i := range v.Macs {
+		v.Macs[i] = binary.NativeEndian.Uint32(macs[4*i:])
+	}
+	if err := h.add(c, t.Flow, v); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// cardTo returns the index of the card that sends to a node.
+func (h *hub) cardTo(local, remote netip.Addr) (int, error) {
+	var routes []netlink.Route
+	err := nl.Do(h.host, func() (err error) {
+		routes, err = netlink.RouteGetWithOptions(remote.AsSlice(), &netlink.RouteGetOptions{SrcAddr: local.AsSlice()})
+		return err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("find the route to %s: %w", remote, err)
+	}
+	if len(routes) == 0 || !slices.ContainsFunc(h.cards, func(c card) bool { return c.index == routes[0].LinkIndex }) {
+		return 0, fmt.Errorf("the route to %s leaves by another device than VXLAN", remote)
+	}
+	return routes[0].LinkIndex, nil
+}
+
+// add gives the programs a connection. It takes the inner one from any earlier carrier.
+func (h *hub) add(c *carrier, f plaintcp.Flow, v plainConn) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	l, linked := h.links[f.Network]
+	if h.closed || !linked {
+		return plaintcp.ErrNotReady
+	} else if h.conns == plaintcp.MaxConns {
+		return plaintcp.ErrFull
+	}
+	// Numbers are given in turn, because a program may still be using one that was just freed.
+	for h.last = (h.last + 1) % plaintcp.MaxConns; h.carriers[h.last] != nil; {
+		h.last = (h.last + 1) % plaintcp.MaxConns
+	}
+	c.number, v.Link = uint32(h.last), uint32(l.index)
+	c.inner, c.outer = keyOf(f.Src, f.Dst, l.index, f.Node), keyOf(c.remote, c.local, 0, 0)
+	numbers := h.objects.PlainNumbers
+	err := h.objects.PlainConns.Put(c.number, &v)
+	if err == nil {
+		err = errors.Join(numbers.Put(&c.outer, c.number), numbers.Put(&c.inner, c.number))
+	}
+	if err == nil {
+		err = h.table.Change(func(t *nft.Tx) { t.AddElems(outerMap, element(c.remote, c.local, h.hostEnd)) })
+	}
+	if err != nil {
+		c.forget(c.inner, c.outer)
+		return fmt.Errorf("give the programs an outer connection: %w", err)
+	}
+	h.carriers[c.number] = c
+	h.conns++
+	return nil
+}
+
+// forget deletes those of the keys that lead to this carrier. The hub's lock is held.
+func (c *carrier) forget(keys ...plainKey) {
+	for _, key := range keys {
+		var number uint32
+		if numbers := c.hub.objects.PlainNumbers; !c.hub.closed && numbers.Lookup(&key, &number) == nil && number == c.number {
+			_ = numbers.Delete(&key) // it fails only if the key is gone
+		}
+	}
+}
+
+// read returns what the programs have. The hub's lock is held.
+func (c *carrier) read() (v plainConn, err error) {
+	if c.hub.closed {
+		return v, net.ErrClosed
+	}
+	return v, c.hub.objects.PlainConns.Lookup(c.number, &v)
+}
+
+func (c *carrier) Changed() <-chan struct{} { return c.changed }
+
+func (c *carrier) Status() plaintcp.Status {
+	c.hub.mu.Lock()
+	defer c.hub.mu.Unlock()
+	var now unix.Timespec
+	v, err := c.read()
+	if err != nil || unix.ClockGettime(unix.CLOCK_MONOTONIC_COARSE, &now) != nil {
+		return plaintcp.Status{End: plaintcp.Lost}
+	}
+	return plaintcp.Status{
+		Heard: plaintcp.Stage(v.Stage), Silence: time.Duration(now.Nano() - int64(v.HeardAt)), End: plaintcp.End(v.End), Done: v.Done != 0,
+		Strayed: v.Strayed, Sent: v.BytesOut, Received: v.BytesIn, Resent: v.Resent,
+	}
+}
+
+func (c *carrier) Keepalive(s plaintcp.Stage, ahead bool) error {
+	c.hub.mu.Lock()
+	defer c.hub.mu.Unlock()
+	return c.send(func(k *keepalive) {
+		if k.stage = s; ahead {
+			k.seq += aheadBy
+		}
+	})
+}
+
+// send sends a keepalive that change has completed. The hub's lock is held.
+func (c *carrier) send(change func(*keepalive)) error {
+	v, err := c.read()
+	if err != nil {
+		return err
+	}
+	k := keepalive{src: c.local, dst: c.remote, card: v.Card, secret: v.Secret, seq: v.Sent + v.Shift, ack: v.Acked + v.PeerShift}
+	if int32(v.Acked-v.Got) > 0 { // firewalls haven't seen that data
+		k.ack = v.Got + v.PeerShift
+	}
+	if plaintcp.Stage(v.Stage) == plaintcp.Unheard { // they still hold it to the window of the other side's socket
+		k.seq, k.ack = c.start.Seq, c.start.Ack
+	}
+	change(&k)
+	frame := k.frame()
+	to := &unix.SockaddrLinklayer{Ifindex: toHost, Protocol: binary.NativeEndian.Uint16(frame[12:])}
+	if err := unix.Sendto(c.hub.packets, frame, 0, to); err != nil {
+		return fmt.Errorf("send a keepalive: %w", err)
+	}
+	return nil
+}
+
+func (c *carrier) Stop() {
+	c.hub.mu.Lock()
+	defer c.hub.mu.Unlock()
+	c.forget(c.inner)
+}
+
+func (c *carrier) Close() error {
+	h := c.hub
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.carriers[c.number] = nil
+	if h.conns--; h.closed {
+		return nil
+	}
+	err := c.send(func(k *keepalive) { k.reset = true })
+	c.forget(c.inner, c.outer)
+	return errors.Join(err, h.table.Change(func(t *nft.Tx) { t.DelElems(outerMap, nft.Key(element(c.remote, c.local, 0).Key)) }))
+}
