@@ -23,6 +23,7 @@ type host[R any] struct {
 	// the work for a request with a long path.
 	partial map[int]bool
 	longest int
+	guards  map[string][]string // the paths of guarded routes, by their spelling in one case
 }
 
 var errAmbiguous = errors.New("the path has dot segments or separators that could lead to another route")
@@ -35,6 +36,7 @@ func (hs Hosts[R]) Add(name, path, match string, r *R) {
 		hs[name] = h
 	}
 	h.paths[path], h.longest = r, max(h.longest, len(path))
+	h.unguard(path)
 	if delete(h.match, path); match == "" {
 		return
 	}
@@ -50,6 +52,7 @@ func (hs Hosts[R]) Add(name, path, match string, r *R) {
 func (hs Hosts[R]) Remove(name, path string) {
 	if h := hs[name]; h != nil {
 		delete(h.match, path)
+		h.unguard(path)
 		if delete(h.paths, path); len(h.paths) == 0 {
 			delete(hs, name)
 		}

@@ -13,10 +13,13 @@ import (
 	"time"
 
 	"github.com/pires/go-proxyproto"
+	"github.com/pires/go-proxyproto/tlvparse"
 )
 
 // acceptRetry is the pause after a connection couldn't be accepted, as when the process has too many files.
 const acceptRetry = 50 * time.Millisecond
+
+const httpsPort = 443
 
 // handoff is the listener of net/http. It has the connections that the Server has accepted and looked at.
 type handoff struct {
@@ -109,7 +112,7 @@ func (s *Server) handOver(p *peer, withTLS bool) {
 	}
 }
 
-// readSource takes the client's address from a header of the PROXY protocol. Balancers may check a port without one.
+// readSource takes the client's origin from a header of the PROXY protocol. Balancers may check a port without one.
 func (p *peer) readSource() (ok bool) {
 	in := bufio.NewReader(p.Conn)
 	header, err := proxyproto.Read(in)
@@ -117,9 +120,13 @@ func (p *peer) readSource() (ok bool) {
 		return false
 	}
 	if header != nil && !header.Command.IsLocal() {
-		if source, _, ok := header.TCPAddrs(); ok {
-			p.source = addrPortOf(source)
+		if source, to, ok := header.TCPAddrs(); ok {
+			p.source, p.frontPort = addrPortOf(source), addrPortOf(to).Port()
 		}
+		// The request's own headers don't count, because a balancer of TCP passes on those of the client.
+		fields, _ := header.TLVs() // a damaged list tells nothing
+		ssl, _ := tlvparse.FindSSL(fields)
+		p.endedTLS = ssl.ClientSSL() || p.frontPort == httpsPort
 	}
 	p.unread, _ = in.Peek(in.Buffered())
 	return true

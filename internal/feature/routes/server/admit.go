@@ -5,9 +5,7 @@ import (
 	"math"
 	"net/http"
 	"net/netip"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -18,9 +16,38 @@ import (
 // maxLimited is how many clients the limits of rate remember, for all routes together.
 const maxLimited = 200000
 
+// passesGuards reports whether the request would get past the other routes that a server may read its path as. Otherwise
+// it has the answer of such a route.
+func (x *exchange) passesGuards(path string) bool {
+	own, from := x.route, x.origin
+	var guards []*route
+	guards, x.guarded = x.table.guards(x.host, path, own)
+	for _, x.route = range guards {
+		if !x.allowed() || !x.withinRate() || x.preflight() || !x.basicAuth() || !x.forwardAuth() || !x.withinSize() {
+			return false
+		}
+		x.origin, x.added = from, nil
+	}
+	x.route = own
+	return true
+}
+
 // admit applies the route's rules and options in their documented order. It answers the request and returns false
 // unless a replica is to get it.
 func (x *exchange) admit() bool {
+	switch {
+	case !x.allowed():
+		return false
+	case x.route.options.HTTPPort != 0:
+		x.port = uint16(x.route.options.HTTPPort)
+		return true
+	}
+	return x.route.Options == "" ||
+		x.withinRate() && !x.redirect() && !x.preflight() && x.basicAuth() && x.forwardAuth() && x.withinSize() && x.rewrite()
+}
+
+// allowed reports whether the route is for this client and its kind of connection, and answers the request otherwise.
+func (x *exchange) allowed() bool {
 	o := x.route.options
 	if o == nil {
 		x.reply(http.StatusServiceUnavailable, "this version of the proxy can't read the route's options")
@@ -36,16 +63,15 @@ func (x *exchange) admit() bool {
 	case o.Passthrough && x.r.TLS != nil: // the client has reused its connection to another host
 		x.reply(http.StatusMisdirectedRequest, "this host needs a connection of its own")
 	case o.HTTPPort != 0:
-		x.port = uint16(o.HTTPPort)
 		return true
 	case !x.secure && !x.route.HTTP || o.Passthrough:
-		x.w.Header().Set("Location", "https://"+x.host+x.target)
+		host, _ := hostOf(x.asked)
+		x.w.Header().Set("Location", "https://"+host+x.target)
 		x.reply(http.StatusPermanentRedirect, "use HTTPS")
 	case o.MinTLS != "" && x.r.TLS != nil && x.r.TLS.Version < tls.VersionTLS13:
 		x.reply(http.StatusForbidden, "this page needs TLS 1.3")
 	default:
-		return x.route.Options == "" ||
-			x.withinRate() && !x.redirect() && !x.preflight() && x.basicAuth() && x.forwardAuth() && x.withinSize() && x.rewrite()
+		return true
 	}
 	return false
 }
@@ -62,40 +88,6 @@ func (x *exchange) refusal() int {
 		return http.StatusForbidden
 	}
 	return 0
-}
-
-// trust takes the client and its protocol from the headers of a trusted proxy. Each proxy appends its own client to
-// X-Forwarded-For, so the last address that isn't trusted is the first that a client can't have forged.
-func (x *exchange) trust(more []netip.Prefix) {
-	trusted := func(a netip.Addr) bool { return x.settings.Trusts(a) || wire.Contains(more, a) }
-	if !trusted(x.client) {
-		return
-	}
-	h := x.r.Header
-	for _, text := range slices.Backward(strings.Split(strings.Join(h["X-Forwarded-For"], ","), ",")) {
-		text = strings.TrimSpace(text)
-		a, err := netip.ParseAddr(text)
-		if withPort, notThat := netip.ParseAddrPort(text); notThat == nil {
-			a, err = withPort.Addr(), nil
-		}
-		if err != nil {
-			break
-		}
-		// Loopback stands for the node's own programs.
-		if a = a.Unmap().WithZone(""); a.IsLoopback() {
-			break
-		}
-		if x.client = a; !trusted(a) {
-			break
-		}
-	}
-	protos := strings.Join(h["X-Forwarded-Proto"], ",")
-	switch strings.ToLower(strings.TrimSpace(protos[strings.LastIndexByte(protos, ',')+1:])) {
-	case "https", "wss":
-		x.secure = true
-	case "http", "ws":
-		x.secure = false
-	}
 }
 
 // limited identifies a client of a route with a limit of rate. One machine usually has a whole /64 of IPv6.

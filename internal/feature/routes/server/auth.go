@@ -53,10 +53,12 @@ func (x *exchange) forwardAuth() bool {
 	}
 	if answer.status >= http.StatusMultipleChoices {
 		x.leaveBody()
+		x.placeLocation(answer.header)
 		_ = x.relay(&http.Response{StatusCode: answer.status, Header: answer.header,
 			ContentLength: int64(answer.body.Len()), Body: io.NopCloser(&answer.body)}, true) // it fails if the client has left
 		return false
 	}
+	x.renewed = append(x.renewed, answer.header["Set-Cookie"]...)
 	for name, values := range answer.header {
 		if slices.ContainsFunc(o.AuthHeaders, func(pattern string) bool { return namesHeader(pattern, name) }) &&
 			name != "Content-Length" && name != "Trailer" && name != "Host" {
@@ -66,6 +68,41 @@ func (x *exchange) forwardAuth() bool {
 		}
 	}
 	return true
+}
+
+// passRenewed gives a response the cookies that the auth service has set while it admitted the request.
+func (x *exchange) passRenewed(h http.Header) {
+	if len(x.renewed) > 0 {
+		h["Set-Cookie"] = slices.Concat(x.renewed, h["Set-Cookie"])
+	}
+}
+
+// placeLocation has a redirect without a host lead to the auth service's public route. It stays as it is if the client's
+// host has a route for that path which doesn't ask the auth service again.
+func (x *exchange) placeLocation(h http.Header) {
+	to, err := url.Parse(h.Get("Location"))
+	if err != nil || to.Host != "" || to.Scheme != "" || to.Path == "" {
+		return
+	}
+	base, _ := url.Parse(x.route.options.ForwardAuth) // the option is checked
+	to = base.ResolveReference(to)
+	host, _ := x.route.options.AuthRoute()
+	here, _ := x.table.find(x.host, to.EscapedPath())
+	there := x.table.findAt(host, to.EscapedPath())
+	if there != nil && there.options != nil && !there.options.Internal && (here == nil || here == x.route) {
+		h.Set("Location", to.String())
+	}
+}
+
+// forAuth returns the headers that tell the auth service of a request. It gets the client's own credentials.
+func (x *exchange) forAuth() []routeopt.Header {
+	out := []routeopt.Header{{Name: "X-Forwarded-Method", Value: x.r.Method}, {Name: "X-Forwarded-Uri", Value: x.target}}
+	for _, h := range x.route.options.RequestHeaders {
+		if h.Value != "" && !slices.Contains([]string{"Authorization", "Cookie", "Host", out[0].Name, out[1].Name}, h.Name) {
+			out = append(out, h)
+		}
+	}
+	return out
 }
 
 // ask sends the auth service a GET with the request's headers. It goes to the replicas of that service's route, past
@@ -87,9 +124,13 @@ func (x *exchange) ask(answer *recorded) error {
 	}
 	q := x.newExchange(x.peer, r.WithContext(ctx))
 	q.w, q.control, q.asks = answer, *http.NewResponseController(answer), true
-	q.route, q.port, q.client, q.secure = to, to.Port, x.client, x.secure
+	q.route, q.port, q.origin = to, to.Port, x.origin
+	// A CDN passes on a client's X-Forwarded-Host, which must not choose the auth service's rules for another site.
+	if asked, _ := hostOf(x.asked); asked != x.host && x.table.serves(asked) {
+		q.asked = x.r.Host
+	}
 	q.authority, q.target, q.sendTarget = host, target, target
-	q.added = []routeopt.Header{{Name: "X-Forwarded-Method", Value: x.r.Method}, {Name: "X-Forwarded-Uri", Value: x.target}}
+	q.added = slices.DeleteFunc(x.forAuth(), func(h routeopt.Header) bool { return to.replaces(h.Name) })
 	if q.rewrite() && !q.tryReplicas() {
 		return errors.Join(errors.New("the auth service "+host+" has no replica that responds"), q.err)
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"hash/fnv"
 	"math"
 	"math/rand/v2"
@@ -61,7 +62,7 @@ func (s *service) pick(d demand, tried []*member, now time.Time) choice {
 	defer s.mu.Unlock()
 	canary := s.forCanary(d, tried)
 	var room [16]*member
-	var m *member
+	var m, away *member // the client's own replica; the same while it is left out
 	best, lowest, usable := room[:0], rankUnusable-1, 0
 	for _, o := range s.members {
 		if o.Draining || slices.Contains(tried, o) || !o.Addrs[d.port].IsValid() {
@@ -77,6 +78,8 @@ func (s *service) pick(d demand, tried []*member, now time.Time) choice {
 		// A client keeps its replica, unless that fails or its version is to get nothing.
 		if o.digest == d.replica && rank&rankOut == 0 && (rank&rankOtherVersion == 0 || s.canary%100 != 0) {
 			m = o
+		} else if rank&rankOut != 0 && (o.digest == d.replica || s.remembered(d.client, []*member{o}, now) != nil) {
+			away = o
 		}
 	}
 	if usable == 0 {
@@ -85,11 +88,14 @@ func (s *service) pick(d demand, tried []*member, now time.Time) choice {
 	if m == nil {
 		m = s.remembered(d.client, best, now)
 	}
+	if m == nil && away != nil { // one stand-in until it returns
+		m = slices.MaxFunc(best, func(a, b *member) int { return cmp.Compare(fraction(d.client, a.Task), fraction(d.client, b.Task)) })
+	}
 	if m == nil {
 		m = s.choose(d.client, best)
 	}
 	if s.clients != nil {
-		s.clients.Add(d.client, visit{m, now})
+		s.clients.Add(d.client, visit{cmp.Or(away, m), now})
 	}
 	m.active.Add(1)
 	c := choice{member: m, addr: m.Addrs[d.port], last: usable == 1}
@@ -97,6 +103,13 @@ func (s *service) pick(d demand, tried []*member, now time.Time) choice {
 		c.former = m.Addrs[former]
 	}
 	return c
+}
+
+// awaits reports whether a replica, by its digest, has failed lately, and is still expected to serve.
+func (s *service) awaits(digest string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.members, func(m *member) bool { return m.digest == digest && !m.Draining && m.failures > 0 })
 }
 
 func (s *service) vacancy() vacancy {

@@ -2,7 +2,6 @@ package server
 
 import (
 	"net/http"
-	"net/netip"
 	"strings"
 	"time"
 
@@ -31,12 +30,12 @@ type exchange struct {
 	r        *http.Request
 	settings *wire.Settings
 	begun    time.Time
-	client   netip.Addr
-	secure   bool   // the client has used TLS, here or at a trusted proxy
+	origin
 	host     string // in lower case, without a port
 	target   string // path and query, as the client encoded them
 	route    *route
 	asks     bool // it is the question to an auth service
+	guarded  bool // some paths of its host have guards
 	unopened bool // it is a connection that is passed through
 
 	// What replicas get.
@@ -52,6 +51,7 @@ type exchange struct {
 	replay  *replay     // of the body, for HTTP/2
 	resent  bool        // the request was repeated although a replica may have received it
 	cookies []http.Cookie
+	renewed []string     // the auth service's cookies
 	gzip    *gzip.Writer // of the response; nil: it isn't compressed
 
 	task    string    // of the last attempt
@@ -63,8 +63,8 @@ type exchange struct {
 }
 
 func (s *Server) newExchange(p *peer, r *http.Request) *exchange {
-	x := &exchange{Server: s, peer: p, r: r, begun: time.Now(), settings: s.settings.Load(), secure: r.TLS != nil}
-	x.client, x.authority = x.settings.Client(p.source.Addr()), r.Host
+	x := &exchange{Server: s, peer: p, r: r, begun: time.Now(), settings: s.settings.Load()}
+	x.origin, x.authority = p.origin(x.settings, r.Host, r.TLS != nil), r.Host
 	return x
 }
 
@@ -110,7 +110,7 @@ func (x *exchange) handle() {
 	case x.route == nil:
 		x.reply(http.StatusNotFound, noRoute)
 	default:
-		if x.port = x.route.Port; x.admit() {
+		if x.port = x.route.Port; x.passesGuards(path) && x.admit() {
 			x.forward()
 		}
 	}
@@ -175,6 +175,7 @@ func (x *exchange) begin(status int) {
 	if x.r.ProtoMajor == 1 && (x.retired.Load() || x.body.unfinished()) || x.settings.HasLeft(x.peer.local.Addr()) {
 		x.w.Header().Set("Connection", "close")
 	}
+	x.passRenewed(x.w.Header())
 	if x.route != nil {
 		x.decorate(x.w.Header())
 	}

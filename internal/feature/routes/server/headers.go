@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
 )
 
 // hopByHop reports whether a header concerns only one connection (RFC 9110, section 7.6.1). connection has the
@@ -36,6 +38,15 @@ func reserved(name string) bool {
 		return true
 	}
 	return strings.HasPrefix(string(plain), "x-forwarded")
+}
+
+// namesPath reports whether servers take a header for the request's path. IIS, Symfony and Authelia do.
+func namesPath(name string) bool {
+	return namesHeader("X-Original-Url", name) || namesHeader("X-Rewrite-Url", name)
+}
+
+func (x *exchange) adds(name string) bool {
+	return slices.ContainsFunc(x.added, func(h routeopt.Header) bool { return h.Name == name })
 }
 
 // plainByte returns a character of a header's name in lower case, and a hyphen for any punctuation.
@@ -71,7 +82,7 @@ func (x *exchange) eachHeader(add func(name, value string)) {
 	for name, values := range h {
 		// Expect concerns the connection that carries the body.
 		if name == "Host" || name == "Content-Length" || name == "Expect" || hopByHop(name, connection) ||
-			reserved(name) || x.route.replaces(name) {
+			reserved(name) || x.route.replaces(name) || (x.guarded || x.asks) && namesPath(name) {
 			continue
 		}
 		for _, v := range values {
@@ -85,24 +96,24 @@ func (x *exchange) eachHeader(add func(name, value string)) {
 		add(h.Name, h.Value)
 	}
 	own := func(name, value string) {
-		if !x.route.replaces(name) {
+		if !x.route.replaces(name) && (!x.asks || !x.adds(name)) {
 			add(name, value)
 		}
 	}
-	proto, port := "http", "80"
+	proto := "http"
 	if x.secure {
-		proto, port = "https", "443"
+		proto = "https"
 	}
 	client := x.client.String()
 	own("X-Forwarded-For", client)
-	own("X-Forwarded-Host", x.r.Host)
-	own("X-Forwarded-Port", port)
+	own("X-Forwarded-Host", x.asked)
+	own("X-Forwarded-Port", x.forwardedPort())
 	own("X-Forwarded-Proto", proto)
 	own("X-Real-Ip", client)
 	if x.client.Is6() {
 		client = `"[` + client + `]"` // RFC 7239, section 6
 	}
-	own("Forwarded", "for="+client+`;host="`+x.r.Host+`";proto=`+proto)
+	own("Forwarded", "for="+client+`;host="`+x.asked+`";proto=`+proto)
 }
 
 // upgradeOf returns the protocol that a request asks to switch to, or "". It ignores a switch to HTTP/2, which would

@@ -11,9 +11,29 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
+// passing is the name that a connection was passed through for, and its route.
+type passing struct {
+	host string
+	to   *route
+}
+
+// moved reports whether a connection is passed through for a host that now has a route of another service, or one that
+// the proxy serves itself. Its client would otherwise stay with a server that is about to forget the host.
+func (s *Server) moved(p *peer) bool {
+	was := p.passed.Load()
+	if was == nil {
+		return false
+	}
+	now := s.table.passthrough(was.host)
+	return now != nil && now.svc.id != was.to.svc.id || now == nil && s.table.serves(was.host)
+}
+
 // passThrough connects a client of TLS with a replica, which has the certificate. The connection counts as one request.
 func (s *Server) passThrough(p *peer, host string, to *route) {
 	defer p.Close()
+	if p.passed.Store(&passing{host, to}); s.moved(p) {
+		return
+	}
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 	r := &http.Request{Method: http.MethodConnect, Proto: "TLS", Host: host, URL: &url.URL{}}

@@ -16,7 +16,11 @@ type peer struct {
 	s      *Server
 	source netip.AddrPort // the client's, if the PROXY protocol has named one
 	local  netip.AddrPort
-	unread []byte // was read before net/http got the connection
+	// The PROXY protocol may also tell the balancer's port, and that it has ended the client's TLS.
+	frontPort uint16
+	endedTLS  bool
+	passed    atomic.Pointer[passing] // nil: it isn't passed through
+	unread    []byte                  // was read before net/http got the connection
 
 	requests, streams atomic.Int32 // that are open; streams are among the requests
 	used              atomic.Int64 // when the last request began, in Unix nanoseconds

@@ -23,7 +23,7 @@ func encodePath(path string) string { return (&url.URL{Path: path}).EscapedPath(
 func (x *exchange) redirect() bool {
 	o := x.route.options
 	if !o.Redirects() {
-		return false
+		return x.redirectRoot()
 	}
 	to := o.RedirectTo
 	if to == "" {
@@ -38,6 +38,24 @@ func (x *exchange) redirect() bool {
 	}
 	x.w.Header().Set("Location", to)
 	x.reply(cmp.Or(o.RedirectStatus, http.StatusPermanentRedirect), "this page has moved")
+	return true
+}
+
+// redirectRoot answers a request for the route's path itself if that has an app-root, and reports whether it has.
+func (x *exchange) redirectRoot() bool {
+	to := x.route.options.AppRoot
+	if to == "" {
+		return false
+	}
+	path, query := splitTarget(x.target)
+	if rest, found := routing.CutPrefix(path, cmp.Or(x.route.Path, "/")); !found || rest != "" {
+		return false
+	}
+	if !strings.ContainsAny(to, "?#") {
+		to += query
+	}
+	x.w.Header().Set("Location", to)
+	x.reply(cmp.Or(x.route.options.RedirectStatus, http.StatusFound), "this page has moved")
 	return true
 }
 

@@ -138,6 +138,11 @@ func (s *Server) Update(u *wire.Update) {
 	s.settings.Store(&settings)
 	s.certs.update(u.Certificates, u.AllCertificates, s.cfg.Warn)
 	draining := s.table.update(u)
+	if len(u.Routes) > 0 {
+		for _, p := range s.peers.where(s.moved) {
+			p.Close()
+		}
+	}
 	limit := time.Now().Add(s.cfg.Limits.Drain)
 	for _, r := range draining {
 		for r.busy() && time.Now().Before(limit) {

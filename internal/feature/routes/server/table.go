@@ -114,6 +114,9 @@ func (t *table) setService(id string, to *wire.Service) []*replica {
 func (t *table) addRoute(key string, r *route) {
 	t.routes[key] = r
 	t.hosts.Add(r.Host, r.Path, cmp.Or(r.options, &noOptions).Match, r)
+	if r.options == nil || routing.Guarded(*r.options) {
+		t.hosts.Guard(r.Host, r.Path)
+	}
 	if r.passes() {
 		t.passed++
 	}
@@ -137,6 +140,20 @@ func (t *table) find(name, rawPath string) (*route, error) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.hosts.Find(name, rawPath)
+}
+
+// guards returns the other routes whose guards a request for a route has to pass, and whether its host has any.
+func (t *table) guards(name, rawPath string, found *route) ([]*route, bool) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.hosts.Guards(name, rawPath, found.Host, found.Path)
+}
+
+// serves reports whether a host or its wildcard has routes.
+func (t *table) serves(name string) bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.hosts[name] != nil || t.hosts[routing.WildcardOf(name)] != nil
 }
 
 // findAt is find without wildcards and the route for any host.

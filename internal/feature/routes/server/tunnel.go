@@ -21,6 +21,7 @@ func (x *exchange) tunnel(c *conn, resp *http.Response) error {
 	}
 	x.status, x.latency = resp.StatusCode, time.Since(x.begun)
 	x.setCookies(resp.Header)
+	x.passRenewed(resp.Header)
 	header := make(http.Header, len(resp.Header))
 	for name, values := range resp.Header {
 		header[spelled(name)] = values

@@ -85,7 +85,7 @@ func desire(r dataplane.Routing, was *desired) *desired {
 func (d *desired) addAddresses(v *spec.View) {
 	d.settings.Addresses = make(map[string][]netip.Addr, len(v.Addresses))
 	for _, a := range v.Addresses {
-		d.settings.Addresses[a.Name] = a.Addrs
+		d.settings.Addresses[a.Name] = v.ArrivesAt(a)
 		holder := v.Holders[a.ID]
 		if a.Announce == spec.AnnounceRoute && slices.Contains(v.Former[a.ID], v.Self) ||
 			a.Announce != spec.AnnounceRoute && holder != "" && holder != v.Self {
