@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -147,7 +148,7 @@ func (s *State) updateAddress(a, next spec.Address) Result {
 	}
 	allowed := s.allowsNode(a)
 	a.Labels, a.Constraints, a.Interface = next.Labels, next.Constraints, next.Interface
-	a.Announce, a.FailoverAfter = cmp.Or(next.Announce, spec.AnnounceARP), next.FailoverAfter
+	a.Announce, a.FailoverAfter, a.CommandTimeout = cmp.Or(next.Announce, spec.AnnounceARP), next.FailoverAfter, next.CommandTimeout
 	if err := a.Validate(); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
@@ -162,10 +163,13 @@ func (s *State) updateAddress(a, next spec.Address) Result {
 }
 
 func checkFailover(nodes []*node, a spec.Address) error {
-	if a.FailoverAfter == 0 {
-		return nil
+	switch {
+	case a.CommandTimeout != 0:
+		return allNodesKnow(nodes, levels.Door, "the time for the command")
+	case a.FailoverAfter != 0:
+		return allNodesKnow(nodes, levels.RouteOptions, "the time of a failover")
 	}
-	return allNodesKnow(nodes, "the time of a failover")
+	return nil
 }
 
 // allowsNode reports whether a node that is up may hold an address.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"time"
 
 	"github.com/shoalnet/shoal/spec"
 )
@@ -106,6 +107,10 @@ type Cluster struct {
 	Encrypt bool `json:"encrypt,omitempty" level:"6"`
 	// Mesh: nodes reach each other through WireGuard. See EnableMesh.
 	Mesh bool `json:"mesh,omitempty" level:"20"`
+	// MeshIsolation is spec.IsolationOn, spec.IsolationOff or empty, and counts with Mesh. UpdateCluster can change it.
+	MeshIsolation string `json:"mesh_isolation,omitempty" level:"23"`
+	// PlainTCP: busy connections may leave the tunnel. UpdateCluster can change it.
+	PlainTCP bool `json:"plain_tcp,omitempty" level:"23"`
 }
 
 // InitCluster makes the cluster and its default network. It is refused when
@@ -129,6 +134,8 @@ type CreateNetwork struct {
 	HostRoutes []netip.Prefix `json:"host_routes,omitempty"`
 	// IPv6 adds a subnet of IPv6 if the network has none.
 	IPv6 bool `json:"ipv6,omitempty" level:"10"`
+	// IPv4 adds one from the pools if it has only subnets of IPv6, and isn't on a LAN.
+	IPv4 bool `json:"ipv4,omitempty" level:"23"`
 }
 
 // RemoveNetwork removes a network that nothing uses.
@@ -279,6 +286,7 @@ type UpdateNode struct {
 	Availability *string           `json:"availability,omitempty"`
 	SetLabels    map[string]string `json:"set_labels,omitempty"`
 	RemoveLabels []string          `json:"remove_labels,omitempty"`
+	ReplaceAfter *time.Duration    `json:"replace_after,omitempty" level:"23"`
 }
 
 // SetNodeStatus notes what the managers found of nodes.

@@ -20,6 +20,7 @@ func (s *State) attach(t *task, a spec.NetworkAttachment, u *undo) (spec.Attachm
 	if !w.Wired() {
 		return out, nil
 	}
+	s.slotAddrs().unpark(s.services[t.Service], t.Slot, w, false, u)
 	if out.Addrs = s.slotAddrs().lend(s.services[t.Service], t, w.ID); out.Addrs != nil {
 		return out, nil
 	}

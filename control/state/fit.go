@@ -93,7 +93,8 @@ func (s *State) specLevel(sp spec.ServiceSpec) int {
 	// These only the managers look at.
 	sp.Update, sp.Rollback, sp.ForceUpdate, sp.Constraints, sp.Platforms, sp.Docker = nil, nil, 0, nil, nil, ""
 	sp.Mode, sp.Spread, sp.MaxPerNode, sp.RestartCondition, sp.RestartWindow, sp.MaxConcurrent = "", nil, 0, "", 0, 0
-	sp.OnMissingVolume, sp.StableAddresses = "", ""
+	sp.OnMissingVolume, sp.StableAddresses, sp.AutoRebalance = "", "", false
+	sp.BackendCheck, sp.BackendConstraints = "", nil
 	level, _ := NeedOf(sp)
 	if s.level >= levels.Swarm && sp.Task.MountTemplates() {
 		level = max(level, levels.Swarm) // older nodes take templates of bind mounts as they are
@@ -107,6 +108,8 @@ func (s *State) netLevel(nets []spec.NetworkAttachment) (level int) {
 	for _, a := range nets {
 		switch n := s.networks[a.Network]; {
 		case n == nil:
+		case n.SLAAC():
+			level = max(level, levels.Surroundings)
 		case n.Converted:
 			level = max(level, spec.LevelConversion)
 		case n.OnLAN():

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"slices"
 
+	routeoptions "github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Forecast is how the replicas of a service were before a change. It tells the user what the change does while some
-// are down. The zero value has no warnings.
+// Forecast is how a service was before a change. It tells the user which guards the change takes away, and what it does
+// while replicas are down. The zero value has no warnings.
 type Forecast struct {
+	routes   []spec.Route
 	replicas int
 	members  bool
 	healthy  []int // slots
@@ -20,11 +22,14 @@ type Forecast struct {
 // Forecast returns the Forecast of a service.
 func (q Data) Forecast(ref string) Forecast {
 	whole, err := q.p.s.service(ref)
-	if err != nil || whole.Spec.Job() || q.p.s.level < LevelData {
+	if err != nil {
 		return Forecast{}
 	}
+	if whole.Spec.Job() || q.p.s.level < LevelData {
+		return Forecast{routes: whole.Spec.Routes}
+	}
 	v := whole.oldVersion()
-	f := Forecast{replicas: v.Spec.Replicas, members: v.hasMembers(), names: map[int]string{}}
+	f := Forecast{routes: whole.Spec.Routes, replicas: v.Spec.Replicas, members: v.hasMembers(), names: map[int]string{}}
 	for _, o := range q.p.outages(v, nil) {
 		if o.slot != 0 {
 			f.down, f.names[o.slot] = append(f.down, o), q.p.replicaName(v, o.slot)
@@ -40,7 +45,11 @@ func (q Data) Forecast(ref string) Forecast {
 }
 
 // Warnings returns what the user should know of the change that has led to v.
-func (f Forecast) Warnings(v *spec.Service) (out []string) {
+func (f Forecast) Warnings(v *spec.Service) []string {
+	return append(routeoptions.Opened(f.routes, v.Spec.Routes), f.outages(v)...)
+}
+
+func (f Forecast) outages(v *spec.Service) (out []string) {
 	down := slices.DeleteFunc(slices.Clone(f.down), func(o outage) bool { return f.members && o.slot > v.Spec.Replicas })
 	if len(down) == 0 || len(f.healthy) == 0 {
 		return nil

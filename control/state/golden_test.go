@@ -273,6 +273,9 @@ func everyKind(c *cluster) {
 		refuse(Command{Convert: &Convert{Network: "nosuch"}})
 		c.must(Command{EnableMesh: &EnableMesh{}})
 	}
+	if c.level >= 22 {
+		c.must(Command{ReportImage: &ReportImage{Node: c.sorted()[0].id, Task: "nosuch", Now: c.now}})
+	}
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {

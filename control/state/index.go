@@ -106,6 +106,15 @@ func (s *State) recount(n *node) {
 	}
 }
 
+// recountAll is recount for some nodes, which may be gone. They hear of their networks.
+func (s *State) recountAll(ids []string) {
+	for _, id := range ids {
+		if n := s.nodes[id]; n != nil {
+			s.markTasks(n)
+		}
+	}
+}
+
 // markTasks notes a change of a node's tasks that the node must hear of.
 func (s *State) markTasks(n *node) {
 	s.mark(n)
@@ -146,6 +155,7 @@ func (s *State) count(n *node) {
 			}
 		}
 	}
+	s.outside.networksOf(n.ID, n.networks)
 	for id := range was {
 		if w := s.networks[id]; w != nil && !n.networks[id] {
 			delete(w.hosts, n.ID)

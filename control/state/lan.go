@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/ipam"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -18,6 +19,7 @@ type lans struct {
 	nodes    map[string]*node
 	services map[string]*service
 	env      lanEnv
+	around   *surroundings
 }
 
 // lanEnv is what lans needs of the rest of the state.
@@ -52,8 +54,8 @@ func (l lans) checkNew(n spec.Network, c *CreateNetwork) error {
 	switch {
 	case len(n.Subnets) == 0:
 		return fmt.Errorf("driver %s needs the subnet of the LAN: give --subnet, and --ip-range for the tasks' part of it", n.Driver)
-	case c.IPv6 && !n.Has6():
-		return errors.New("IPv6 needs the LAN's prefix: give it as a further --subnet")
+	case c.IPv6 && !n.Has6() && !n.SLAAC():
+		return errors.New("IPv6 needs the LAN's prefix or its router: give a further --subnet, or --opt " + spec.OptSLAAC)
 	case cluster.Encrypt && !given:
 		return fmt.Errorf("this cluster encrypts all networks, and packets on the LAN can't be: confirm that with --opt %s=false",
 			spec.OptEncrypted)
@@ -109,6 +111,10 @@ func (l lans) checkService(sp spec.ServiceSpec) error {
 			why = "containers of other programs can't be attached to it: use an overlay network"
 		case len(sp.Networks[i].Addrs) > 0:
 			why = "it has no virtual IPs: choose the replica's address with --ip"
+		case sp.Networks[i].MAC != "" && w.Driver == spec.DriverIPVLAN:
+			why = "with ipvlan the replica has its node's MAC address: leave out --mac-address, or use the driver macvlan"
+		case l.hasMAC(sp.Networks[i].MAC, sp.Name) != "":
+			why = "the replica can't have the MAC address of service " + l.hasMAC(sp.Networks[i].MAC, sp.Name) + ": choose another"
 		case len(sp.AllowFrom)+len(sp.AllowTo) > 0:
 			why = "no rules apply there: leave out --allow-from and --allow-to, or that network"
 		case sp.Egress != "" && !w.Internal:
@@ -119,6 +125,39 @@ func (l lans) checkService(sp spec.ServiceSpec) error {
 			continue
 		}
 		return failf(ErrInvalid, "service %s: network %s is on the LAN, so %s", sp.Name, w.Name, why)
+	}
+	return nil
+}
+
+// hasMAC returns the name of another service that has chosen a MAC address on a LAN, or "".
+func (l lans) hasMAC(mac, but string) (name string) {
+	if mac == "" {
+		return ""
+	}
+	for _, v := range l.services {
+		if !v.removed && v.Spec.Name != but && slices.ContainsFunc(v.Spec.Networks, func(a spec.NetworkAttachment) bool {
+			return a.MAC == mac && l.networks[a.Network].OnLAN()
+		}) {
+			name = max(name, v.Spec.Name)
+		}
+	}
+	return name
+}
+
+// askRouter gives a new network the option for IPv6 from the LAN's router, if it wants IPv6 and has no prefix. It refuses
+// the option below its level.
+func askRouter(n *spec.Network, ipv6 bool, rules int) error {
+	_, given := n.Options[spec.OptSLAAC]
+	for _, c := range n.Configs {
+		given = given || c.Options[spec.OptSLAAC] != ""
+	}
+	switch {
+	case rules < levels.Surroundings && given:
+		return failf(ErrLevel, "network %s: option %s needs all managers at feature level %d", n.Name, spec.OptSLAAC, levels.Surroundings)
+	case rules >= levels.Surroundings && ipv6 && n.OnLAN() && !n.Has6() && !given && n.ConfigFrom == "":
+		with := map[string]string{spec.OptSLAAC: "true"}
+		maps.Copy(with, n.Options)
+		n.Options = with
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ type ReportLAN struct {
 	Node    string         `json:"node,omitempty" level:"19"`
 	Devices []spec.Device  `json:"devices,omitempty" level:"19"` // all that can be parents
 	Taken   []TakenAddress `json:"taken,omitempty" level:"19"`
+	Addrs   []netip.Prefix `json:"addrs,omitempty" level:"23"` // the machine's own
 }
 
 // TakenAddress is an address of a task for which another machine answers.
@@ -22,15 +23,16 @@ type TakenAddress struct {
 
 // nodeDevices is a part of a snapshot.
 type nodeDevices struct {
-	Node    string        `json:"node,omitempty" level:"19"`
-	Devices []spec.Device `json:"devices,omitempty" level:"19"`
+	Node    string         `json:"node,omitempty" level:"19"`
+	Devices []spec.Device  `json:"devices,omitempty" level:"19"`
+	Addrs   []netip.Prefix `json:"addrs,omitempty" level:"23"`
 }
 
 // IsNews reports whether the command would change a state.
 func (c *ReportLAN) IsNews(s *State) bool {
 	l := s.lans
 	n := l.nodes[c.Node]
-	return n != nil && (!slices.EqualFunc(n.devices, c.Devices, spec.Device.Equal) ||
+	return n != nil && (!slices.EqualFunc(n.devices, c.Devices, spec.Device.Equal) || !slices.Equal(n.addrs, c.Addrs) ||
 		slices.ContainsFunc(c.Taken, func(x TakenAddress) bool { return l.replaceable(x, n) >= 0 }))
 }
 
@@ -39,7 +41,8 @@ func (l lans) report(c *ReportLAN) Result {
 	if n == nil {
 		return Result{Err: &NotFoundError{"node", c.Node}}
 	}
-	n.devices = append([]spec.Device(nil), c.Devices...)
+	n.devices, n.addrs = append([]spec.Device(nil), c.Devices...), append([]netip.Prefix(nil), c.Addrs...)
+	l.around.note(n)
 	for _, x := range c.Taken {
 		if i := l.replaceable(x, n); i >= 0 {
 			l.replace(x, n.tasks[x.Task], i)

@@ -82,7 +82,9 @@ func (s *State) enableMesh() Result {
 		return Result{Err: err}
 	}
 	next := *s.cluster
-	next.Mesh = true
+	if next.Mesh = true; s.rules >= spec.LevelIsolation {
+		next.MeshIsolation = spec.IsolationOn
+	}
 	s.cluster, s.changed = &next, s.index
 	s.event("cluster", "update", s.cluster.ID, s.cluster.ID, "mesh", "true")
 	return Result{}

@@ -53,11 +53,11 @@ func (replicated) shrink(p *planner, sv *servicePlan) {
 	if k <= 0 {
 		return
 	}
-	if !sv.v.hasSlotVolumes() {
+	if !sv.v.hasSlotVolumes() && !sv.v.Stable {
 		p.scaleDown(sv, k)
 		return
 	}
-	// The last slots go, so that the same volumes are in use after the service has been stopped or created again.
+	// The last slots go, so that the same volumes and addresses are in use after the service has been stopped or created again.
 	for i := len(p.slots) - 1; i >= sv.v.Spec.Replicas && !p.full(); i-- {
 		p.remove(sv, &p.slots[i])
 	}
@@ -86,7 +86,31 @@ func (replicated) grow(p *planner, sv *servicePlan) {
 
 func (replicated) home(*planner, int) int { return anywhere }
 
-func (replicated) asleep(*planner, *slotPlan) bool { return false }
+// asleep keeps the slot of a replica that was lost with a node, for that node's ReplaceAfter. A drain of the node ends
+// the wait, and so does an update: the replica would be replaced anyway.
+func (replicated) asleep(p *planner, sp *slotPlan) bool {
+	t := sp.last
+	if t == nil || sp.best != nil || sp.stale != nil || t.Status.State != spec.TaskLost && !p.lost[t] {
+		return false
+	}
+	n, v := p.s.nodes[t.Node], p.s.versionOf(t)
+	if n == nil || n.Status != spec.NodeDown || n.Availability == spec.AvailabilityDrain || v == nil || t.rev != v.rev {
+		return false
+	}
+	lost := t.ended
+	if p.lost[t] {
+		lost = p.now
+	}
+	until := lost + n.ReplaceAfter.Milliseconds()
+	if until <= p.now || lost > p.now+clockSlack || n.ReplaceAfter == 0 {
+		return false
+	}
+	p.again(until)
+	return true
+}
+
+// clockSlack is how far ahead the clock of a former leader may have been, in milliseconds, for its times to count.
+const clockSlack = 10_000
 
 func (replicated) room(v *service, _ int) bool { return v.active() < v.Spec.Replicas }
 

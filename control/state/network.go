@@ -76,6 +76,9 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	if err := spec.ValidateName("network", n.Name); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
+	if err := askRouter(&n, c.IPv6, s.rules); err != nil {
+		return Result{Err: err}
+	}
 	if n.ConfigOnly() {
 		return s.lans.configs().add(n)
 	}
@@ -130,9 +133,9 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	if len(n.Subnets) > maxSubnets {
 		return fail(ErrInvalid, fmt.Errorf("%d subnets: the most allowed is %d", len(n.Subnets), maxSubnets))
 	}
-	fromPool := len(n.Subnets) == 0
+	fromPool := len(n.Subnets) == 0 || c.IPv4 && !n.OnLAN() && !slices.ContainsFunc(n.Subnets, func(p netip.Prefix) bool { return p.Addr().Is4() })
 	if fromPool {
-		if len(n.Gateways) > 0 {
+		if len(n.Gateways) > 0 && len(n.Subnets) == 0 {
 			return fail(ErrInvalid, errors.New("a gateway needs a subnet: give --subnet"))
 		}
 		// IPv4, or what the cluster has instead.
@@ -140,13 +143,13 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 		if len(pools) == 0 {
 			pools = s.cluster.Pools
 		}
-		sub, err := ipam.NextSubnet(pools, s.cluster.SubnetSize, s.lastSubnet, taken)
+		sub, err := s.surroundings.nextSubnet(pools, s.cluster.SubnetSize, s.lastSubnet, taken)
 		if err != nil {
 			return fail(ErrExhausted, err)
 		}
-		n.Subnets = []netip.Prefix{sub}
+		n.Subnets, n.Gateways = slices.Insert(n.Subnets, 0, sub), slices.Insert(n.Gateways, 0, netip.Addr{})
 	}
-	if c.IPv6 && !slices.ContainsFunc(n.Subnets, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
+	if c.IPv6 && !n.OnLAN() && !slices.ContainsFunc(n.Subnets, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
 		n.Subnets = append(n.Subnets, uniqueLocal(n.ID))
 	}
 	if len(n.Gateways) > len(n.Subnets) {
@@ -254,7 +257,7 @@ func newNetwork(n spec.Network) (*network, error) {
 }
 
 func (s *State) addNetwork(w *network) {
-	w.hosts, w.services = map[string]*node{}, map[string]*service{}
+	w.hosts, w.services, w.around = map[string]*node{}, map[string]*service{}, s.surroundings
 	s.networks[w.ID] = w
 	s.netNames[w.Name] = w.ID
 	if w.Wired() {
@@ -415,6 +418,9 @@ func (n *network) allocate(asked []netip.Addr, holder string, u *undo) ([]netip.
 			return nil, failf(ErrInvalid, "network %s: address %s: only one of each family can be asked for", n.Name, a)
 		}
 		have[a.Is4()] = true
+		if err := n.around.checkChosen(n, a); err != nil {
+			return nil, err
+		}
 		if err := n.take(i, a, holder, u); err != nil {
 			return nil, err
 		}
@@ -480,12 +486,15 @@ func (n *network) room() (int, error) {
 	}
 	least, fam, set := 0, false, false
 	for _, f := range []bool{true, false} {
-		if k, ok := free[f]; ok && (!set || k < least) {
-			least, fam, set = k, f, true
+		if k, ok := free[f]; ok && (!set || k-n.around.withheld(n, f) < least) {
+			least, fam, set = k-n.around.withheld(n, f), f, true
 		}
 	}
 	if least > 0 {
 		return least, nil
+	}
+	if free[fam] > 0 {
+		return 0, n.errWithheld()
 	}
 	var u undo
 	_, err := n.next(fam, "", &u)

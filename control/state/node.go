@@ -112,6 +112,9 @@ func validateNode(n spec.Node) error {
 		return failf(ErrInvalid, "node %s: availability %q: use %s, %s or %s", n.Name, n.Availability,
 			spec.AvailabilityActive, spec.AvailabilityPause, spec.AvailabilityDrain)
 	}
+	if n.ReplaceAfter < 0 || n.ReplaceAfter > spec.MaxReplaceAfter {
+		return failf(ErrInvalid, "node %s: replace-after %s is out of range: use 0s to %s", n.Name, n.ReplaceAfter, spec.MaxReplaceAfter)
+	}
 	for k := range n.Labels {
 		if err := spec.ValidateLabelKey(k); err != nil {
 			return failf(ErrInvalid, "node %s: %w", n.Name, err)
@@ -122,6 +125,7 @@ func validateNode(n spec.Node) error {
 
 func (s *State) addNode(n *node) {
 	s.nodes[n.ID] = n
+	s.surroundings.note(n)
 	s.orderNode(n)
 	s.numbers[n.Number] = n.ID
 	s.nameNode(n.Name, n.ID)
@@ -152,7 +156,7 @@ func (s *State) setNode(n *node, next spec.Node) {
 	was := n.Node
 	same := was.Name == next.Name && was.Role == next.Role && was.Availability == next.Availability && was.Status == next.Status &&
 		was.Message == next.Message && was.SameOfItself(next) && maps.Equal(was.Labels, next.Labels) &&
-		was.CutOff.Same(next.CutOff)
+		was.CutOff.Same(next.CutOff) && was.ReplaceAfter == next.ReplaceAfter
 	if same {
 		return
 	}
@@ -165,6 +169,7 @@ func (s *State) setNode(n *node, next spec.Node) {
 			append(nodeChanges(&was, &next), "availability", next.Availability, "role", next.Role)...)
 	}
 	n.Node = next
+	s.surroundings.note(n)
 	if down := next.Status == spec.NodeDown; s.rules >= LevelPaths && down != (was.Status == spec.NodeDown) {
 		for id := range n.networks {
 			if down {
@@ -234,6 +239,9 @@ func (s *State) updateNode(c *UpdateNode) Result {
 	}
 	if c.Availability != nil {
 		next.Availability = *c.Availability
+	}
+	if c.ReplaceAfter != nil {
+		next.ReplaceAfter = *c.ReplaceAfter
 	}
 	for _, k := range c.RemoveLabels {
 		delete(next.Labels, k)
@@ -357,6 +365,7 @@ func (s *State) removeNode(c *RemoveNode) Result {
 	}
 	delete(s.nodes, n.ID)
 	s.unorderNode(n)
+	s.surroundings.forget(n)
 	s.volumes.orphan(n)
 	s.depart(departed{id: n.ID})
 	delete(s.numbers, n.Number)

@@ -41,6 +41,7 @@ type outsideEnv interface {
 	retake(network string, addrs []netip.Addr, holder string) error
 	renew(*service)
 	touch([]spec.NetworkAttachment)
+	recountAll(ids []string)
 }
 
 // Backed returns the services that have backends, or servers that still drain, by ID.
@@ -80,6 +81,8 @@ func (o outside) check(v *service, next spec.ServiceSpec) error {
 	for _, a := range next.Networks {
 		if n := o.networks[a.Network]; !n.leadsOut() {
 			return fmt.Errorf("backends need overlay or bridge networks that aren't internal, and %s is none: use another network", n.Name)
+		} else if len(next.BackendConstraints) > 0 && !n.spans() {
+			return fmt.Errorf("network %s is a bridge of one node, so no other can serve it: leave out --backend-constraint", n.Name)
 		}
 	}
 	for _, b := range next.ParsedBackends() {
@@ -90,12 +93,14 @@ func (o outside) check(v *service, next spec.ServiceSpec) error {
 			return fmt.Errorf("backend %s: no network of the service has that IP version: use another address or network", b)
 		}
 		for _, n := range o.env.NodesWhere(func(n *spec.Node) bool { return n.HasAddr(b.Addr) }) {
-			port := spec.Port{Published: b.Port, Protocol: spec.TCP, Mode: spec.PortIngress}
-			if n.HasAgentAt(netip.AddrPortFrom(b.Addr, b.Port)) {
-				return fmt.Errorf("backend %s is the agent of node %s, which tasks must not reach: use another server", b, n.Name)
-			}
-			if owner := o.env.portOwner(port, v.ID, next.Ports); owner != nil {
-				return fmt.Errorf("backend %s is a port of node %s that is %w: use a server outside of the cluster", b, n.Name, owner)
+			for _, number := range b.Ports() {
+				port := spec.Port{Published: number, Protocol: spec.TCP, Mode: spec.PortIngress}
+				if n.HasAgentAt(netip.AddrPortFrom(b.Addr, number)) {
+					return fmt.Errorf("backend %s is the agent of node %s, which tasks must not reach: use another server", b, n.Name)
+				}
+				if owner := o.env.portOwner(port, v.ID, next.Ports); owner != nil {
+					return fmt.Errorf("backend %s is a port of node %s that is %w: use a server outside of the cluster", b, n.Name, owner)
+				}
 			}
 		}
 	}
@@ -112,23 +117,40 @@ func (o outside) prepare(v *service, next spec.ServiceSpec, u *undo) (*spec.Outs
 			return nil, failf(ErrInvalid, "service %s: %w", next.Name, err)
 		}
 	}
-	if v.Outside == nil {
+	if level := next.BackendsLevel(); v.Outside == nil || level > v.Spec.BackendsLevel() {
 		var behind []string
-		for _, n := range o.env.NodesWhere(func(n *spec.Node) bool { return n.Level < spec.LevelBackends }) {
+		for _, n := range o.env.NodesWhere(func(n *spec.Node) bool { return n.Level < level }) {
 			behind = append(behind, n.Name)
 		}
 		if len(behind) > 0 {
 			return nil, failf(ErrLevel, "service %s: backends need feature level %d on all nodes: upgrade Shoal on %s",
-				next.Name, spec.LevelBackends, spec.Few(behind))
+				next.Name, level, spec.Few(behind))
 		}
 	}
 	out := respecOutside(v, next)
+	if len(v.Spec.BackendConstraints) == 0 && len(next.BackendConstraints) > 0 {
+		o.handOver(out, next.BackendConstraints)
+	}
 	for i := range out.Servers {
 		if err := o.standIn(v, next, &out.Servers[i], u); err != nil {
 			return nil, fmt.Errorf("service %s: backend %s: %w", next.Name, out.Servers[i], err)
 		}
 	}
 	return out, nil
+}
+
+// handOver names the first nodes for a service that gets constraints, so that their connections continue.
+func (o outside) handOver(out *spec.Outside, constraints []string) {
+	for _, n := range o.env.NodesWhere(func(n *spec.Node) bool { return n.Status == spec.NodeReady && spec.Meets(n, constraints) }) {
+		if len(out.Nodes) < spec.MaxBackendNodes {
+			out.Nodes = append(out.Nodes, n.ID)
+		}
+	}
+	for i := range out.Servers {
+		if s := &out.Servers[i]; s.Health == spec.BackendUp {
+			s.Via = slices.Clone(out.Nodes)
+		}
+	}
 }
 
 // respecOutside returns the servers that a service has with its next spec. New ones have no stand-ins yet.
@@ -152,6 +174,9 @@ func respecOutside(v *service, next spec.ServiceSpec) *spec.Outside {
 		if b.Host == "" && !slices.ContainsFunc(out.Servers, func(s spec.OutsideServer) bool { return s.Backend == b.String() }) {
 			out.Servers = append(out.Servers, spec.OutsideServer{Backend: b.String(), Addr: b.Addr, Port: b.Port})
 		}
+	}
+	if len(next.BackendConstraints) == 0 && next.HasBackends() {
+		out.Nodes = nil
 	}
 	out.Servers = fewLeaving(out.Servers)
 	out.Failed = slices.DeleteFunc(out.Failed, func(f spec.FailedLookup) bool { return !next.NamesBackend(f.Backend) })
@@ -213,6 +238,7 @@ func (o outside) set(v *service, next *spec.Outside) {
 			}
 		}
 	}
+	o.env.recountAll(slices.Concat(v.Outside.AllNodes(), next.AllNodes()))
 	if v.Outside, o.services[v.ID] = next, v; next == nil {
 		delete(o.services, v.ID)
 	}
@@ -224,7 +250,8 @@ func (o outside) observe(c *ObserveBackends) Result {
 	if v == nil || v.Version != c.Version {
 		return Result{Err: failf(ErrConflict, "service %s was changed in the meantime", c.Service)}
 	}
-	next := &spec.Outside{Failed: slices.Clone(c.Outside.Failed), KeepsReplicas: v.keepsReplicas() && c.Outside.KeepsReplicas}
+	next := &spec.Outside{Failed: slices.Clone(c.Outside.Failed), KeepsReplicas: v.keepsReplicas() && c.Outside.KeepsReplicas,
+		Nodes: slices.Clone(c.Outside.Nodes)}
 	for _, s := range fewLeaving(c.Outside.Servers) {
 		twice := slices.ContainsFunc(next.Servers, func(x spec.OutsideServer) bool { return x.Backend == s.Backend && x.Addr == s.Addr })
 		if twice || spec.CheckBackendAddr(s.Addr) != nil {
@@ -245,6 +272,17 @@ func (o outside) observe(c *ObserveBackends) Result {
 	o.set(v, next)
 	o.env.touch(v.Spec.Networks)
 	return Result{}
+}
+
+// networksOf adds the networks to a set on which a node serves others with a service's backends.
+func (o outside) networksOf(node string, to map[string]bool) {
+	for _, v := range o.services {
+		if slices.Contains(v.Outside.Nodes, node) {
+			for _, a := range v.Spec.Networks {
+				to[a.Network] = true
+			}
+		}
+	}
 }
 
 // restore takes the stand-ins of a service from a snapshot.

@@ -54,7 +54,7 @@ func (s *State) updateProxy(c *UpdateProxy) Result {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
 	if len(c.Settings.Proxy.Trusted) > 0 {
-		if err := allNodesKnow(s.order, "trusted proxies"); err != nil {
+		if err := allNodesKnow(s.order, spec.LevelRouteOptions, "trusted proxies"); err != nil {
 			return Result{Err: err}
 		}
 	}

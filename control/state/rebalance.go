@@ -4,23 +4,53 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/base/levels"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // rebalance marks replicas as to be replaced, fewest first, so that the updater, by
 // the service's policy, brings them to where a service that is made anew would have
 // them. What moved away when a node died does not come back by itself.
 func (s *State) rebalance(v *service) error {
+	moved, err := s.uneven(v)
+	if err != nil {
+		return err
+	}
+	for _, t := range moved {
+		t.rev = 0
+	}
+	v.Update = nil // it is over, and what is done now is by the policy for updates
+	return nil
+}
+
+// Uneven returns the services that ask for automatic rebalancing, and would get replicas moved by it. busy is set if
+// others can't be judged before their update or canary has ended.
+func (s *State) Uneven() (services []spec.Service, busy bool) {
+	for _, v := range s.services {
+		if !v.Spec.AutoRebalance || v.removed {
+			continue
+		}
+		if v.Canary.Active() || v.Update.Active() || v.Update.Paused() || v.waits() {
+			busy = true
+		} else if moved, _ := s.uneven(v); len(moved) > 0 { // replicas that stay with their volumes are none
+			services = append(services, v.Service)
+		}
+	}
+	return services, busy
+}
+
+// uneven returns the replicas that a rebalance would replace.
+func (s *State) uneven(v *service) ([]*task, error) {
 	switch u := v.Update; {
 	case v.Spec.Job():
-		return failf(ErrInvalid, "service %s can't be rebalanced: jobs finish on the nodes where they started", v.Spec.Name)
+		return nil, failf(ErrInvalid, "service %s can't be rebalanced: jobs finish on the nodes where they started", v.Spec.Name)
 	case v.Spec.Global():
-		return failf(ErrInvalid, "service %s can't be rebalanced: it is of mode global, with one task on each node", v.Spec.Name)
+		return nil, failf(ErrInvalid, "service %s can't be rebalanced: it is of mode global, with one task on each node", v.Spec.Name)
 	case v.Canary.Active():
-		return failf(ErrInvalid, "service %s can't be rebalanced now: %s", v.Spec.Name, endCanaryFirst(v))
+		return nil, failf(ErrInvalid, "service %s can't be rebalanced now: %s", v.Spec.Name, endCanaryFirst(v))
 	case u.Active():
-		return failf(ErrInvalid, "service %s is being updated: rebalance it after the update", v.Spec.Name)
+		return nil, failf(ErrInvalid, "service %s is being updated: rebalance it after the update", v.Spec.Name)
 	case u.Paused():
-		return failf(ErrInvalid, "the update of service %s is paused: update it or roll it back first", v.Spec.Name)
+		return nil, failf(ErrInvalid, "the update of service %s is paused: update it or roll it back first", v.Spec.Name)
 	}
 	p := newPlanner(s, 0)
 	sv := p.known(v)
@@ -38,14 +68,10 @@ func (s *State) rebalance(v *service) error {
 	}
 	moved := choose(sv, at)
 	if len(moved) > 0 && s.volumes.tracked() && v.hasSlotVolumes() {
-		return failf(ErrInvalid, "service %s can't be rebalanced: each replica stays with its volume: "+
+		return nil, failf(ErrInvalid, "service %s can't be rebalanced: each replica stays with its volume: "+
 			"move one with 'shoal volume move VOLUME NODE'", v.Spec.Name)
 	}
-	for _, t := range moved {
-		t.rev = 0
-	}
-	v.Update = nil // it is over, and what is done now is by the policy for updates
-	return nil
+	return moved, nil
 }
 
 // moves returns the replicas to replace below levels.EvenOut.

@@ -23,13 +23,29 @@ type resting struct {
 	Known uint64 `json:"known,omitempty" level:"15"`
 	// Spare are about to be chosen by services.
 	Spare []netip.Addr `json:"spare,omitempty" level:"18"`
+	// Parked were those of slots that are gone, and may return. They can still be their last tasks'.
+	Parked []parked `json:"parked,omitempty" level:"23"`
 }
 
 // IsZero leaves it out of snapshots while it is empty.
 func (r resting) IsZero() bool { return len(r.all()) == 0 && r.Known == 0 }
 
 // all returns the addresses in the order in which they are given out.
-func (r resting) all() []netip.Addr { return slices.Concat(r.Recent, r.Remembered, r.Spare) }
+func (r resting) all() []netip.Addr {
+	var ofSlots []netip.Addr
+	for _, p := range r.Parked {
+		ofSlots = append(ofSlots, p.Addrs...)
+	}
+	unparked := slices.Concat(r.Recent, r.Remembered, r.Spare)
+	if len(ofSlots) > 0 {
+		unparked = slices.DeleteFunc(unparked, func(a netip.Addr) bool { return slices.Contains(ofSlots, a) })
+	}
+	return append(unparked, ofSlots...)
+}
+
+func (r resting) has(a netip.Addr) bool {
+	return slices.Contains(r.Recent, a) || slices.Contains(r.Remembered, a) || slices.Contains(r.Spare, a) || r.parkedAt(a) >= 0
+}
 
 // maxSpare bounds resting.Spare, which keeps the newest.
 const maxSpare = 1024
@@ -72,7 +88,8 @@ func (n *network) rest(addrs []netip.Addr, seq uint64) {
 
 // hostLeft notes that a node with tasks on the network is down. seq is the number of the cluster's newest task.
 func (n *network) hostLeft(seq uint64) {
-	n.resting = resting{Remembered: slices.Concat(n.resting.Remembered, n.resting.Recent), Known: seq, Spare: n.resting.Spare}
+	n.resting = resting{Remembered: slices.Concat(n.resting.Remembered, n.resting.Recent), Known: seq, Spare: n.resting.Spare,
+		Parked: n.resting.Parked}
 }
 
 // hostReturned ends the rest of the remembered addresses, unless another host than back is down.
@@ -93,31 +110,40 @@ func (n *network) wake(a netip.Addr, u *undo) {
 			u.add(func() { *list = was })
 		}
 	}
+	if i, was := n.resting.parkedAt(a), n.resting.Parked; i >= 0 {
+		n.resting.Parked = slices.Concat(was[:i], was[i+1:])
+		u.add(func() { n.resting.Parked = was })
+	}
 }
 
-// nextRested allocates next-fit, but passes over the resting addresses. If no other is free, it takes the one that has
-// rested longest.
+// nextRested allocates next-fit, but passes over the resting addresses and those of the nodes. If no other is free, it
+// takes the one that has rested longest.
 func (n *network) nextRested(is4 bool, holder string, u *undo) (netip.Addr, error) {
 	var passed []netip.Addr
-	var rests map[netip.Addr]bool
+	rests := map[netip.Addr]bool{}
 	a, err := n.next(is4, holder, u)
-	if err == nil && (slices.Contains(n.resting.Recent, a) || slices.Contains(n.resting.Remembered, a) ||
-		slices.Contains(n.resting.Spare, a)) {
-		rests = map[netip.Addr]bool{}
+	if err == nil && (n.resting.has(a) || n.around.owner(a) != "") {
 		for _, r := range n.resting.all() {
 			rests[r] = true
 		}
 	}
-	for ; err == nil && rests[a]; a, err = n.next(is4, holder, u) {
+	for ; err == nil && (rests[a] || n.around.owner(a) != ""); a, err = n.next(is4, holder, u) {
 		passed = append(passed, a)
 	}
 	if err != nil && len(passed) > 0 {
 		clear(rests)
 		for _, r := range passed {
-			rests[r] = true
+			rests[r] = n.around.owner(r) == ""
 		}
 		order := n.resting.all()
-		a, err = order[slices.IndexFunc(order, func(r netip.Addr) bool { return rests[r] })], nil
+		switch i := slices.IndexFunc(order, func(r netip.Addr) bool { return rests[r] }); {
+		case i >= 0:
+			a, err = order[i], nil
+		case n.OnLAN():
+			err = n.errWithheld()
+		default:
+			a, err = passed[0], nil
+		}
 		n.wake(a, u)
 	}
 	for _, r := range passed {

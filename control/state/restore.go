@@ -119,7 +119,8 @@ func (r restorer) nodes() error {
 	}
 	for _, d := range in.Devices {
 		if n := s.nodes[d.Node]; n != nil {
-			n.devices = d.Devices
+			n.devices, n.addrs = d.Devices, d.Addrs
+			s.surroundings.note(n)
 		}
 	}
 	for _, id := range in.Expelled {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	routeoptions "github.com/shoalnet/shoal/internal/feature/routes/routing"
@@ -244,6 +245,14 @@ func (s *State) HostsSince(index uint64) (hosts []string, all bool) {
 		hosts = append(hosts, x.changes[i].host)
 	}
 	slices.Sort(hosts)
+	if changed := hosts; !all && len(hosts) > 0 && strings.HasPrefix(hosts[0], "*") { // hosts may share their wildcard's certificate
+		for name := range x.hosts {
+			if _, below := slices.BinarySearch(changed, routeoptions.WildcardOf(name)); below {
+				hosts = append(hosts, name)
+			}
+		}
+		slices.Sort(hosts)
+	}
 	return slices.Compact(hosts), all
 }
 

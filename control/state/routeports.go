@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	routeoptions "github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -75,16 +76,21 @@ func (x *routing) owner(p spec.Port, floating, self string, services map[string]
 
 // checkRouteLevel refuses routes whose options a node would ignore.
 func checkRouteLevel(nodes []*node, routes []spec.Route) error {
+	for _, r := range routes {
+		if level, what := r.NeedsLevel(); level == levels.Door {
+			return allNodesKnow(nodes, level, "the "+what+" of route "+r.Name())
+		}
+	}
 	if !slices.ContainsFunc(routes, func(r spec.Route) bool { return r.Options != "" || r.Host == routeoptions.AnyHost }) {
 		return nil
 	}
-	return allNodesKnow(nodes, "the options of routes")
+	return allNodesKnow(nodes, levels.RouteOptions, "the options of routes")
 }
 
-// allNodesKnow refuses a setting of feature level 17 while a node is below that.
-func allNodesKnow(nodes []*node, what string) error {
+// allNodesKnow refuses a setting of a feature level while a node is below that.
+func allNodesKnow(nodes []*node, level int, what string) error {
 	for _, n := range nodes {
-		if n.Level < spec.LevelRouteOptions && !n.expelled {
+		if n.Level < level && !n.expelled {
 			return failf(ErrLevel, "node %s would ignore %s, because its shoal has feature level %d: upgrade or remove "+
 				"that node", n.Name, what, n.Level)
 		}

@@ -70,7 +70,7 @@ func (s *State) createService(c *CreateService) Result {
 	}
 	s.services[v.ID] = v
 	s.outside.set(v, servers)
-	s.slotAddrs().begin(v, s.rules)
+	s.slotAddrs().begin(v)
 	s.slotAddrs().follow(v)
 	nameScopes{s}.follow(v, spec.ServiceSpec{})
 	s.renew(v)
@@ -307,7 +307,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	s.touch(sp.Networks)
 	v.Spec, v.VIPs = sp, vips
 	s.outside.set(v, servers)
-	if s.slotAddrs().follow(v) {
+	if s.slotAddrs().follow(v) || v.lacksMAC() {
 		v.rev = s.index
 	}
 	nameScopes{s}.follow(v, old)

@@ -43,8 +43,10 @@ func (s *State) Settings() Settings {
 
 // UpdateCluster replaces the cluster's settings.
 type UpdateCluster struct {
-	Settings Settings `json:"settings,omitzero" level:"10"`
-	Version  uint64   `json:"version,omitempty" level:"10"` // refuse with ErrConflict if it is another; 0: any
+	Settings      Settings `json:"settings,omitzero" level:"10"`
+	Version       uint64   `json:"version,omitempty" level:"10"`        // refuse with ErrConflict if it is another; 0: any
+	PlainTCP      *bool    `json:"plain_tcp,omitempty" level:"23"`      // of the Cluster; nil: it stays
+	MeshIsolation string   `json:"mesh_isolation,omitempty" level:"23"` // of the Cluster; empty: it stays
 }
 
 func (s *State) updateCluster(c *UpdateCluster) Result {
@@ -53,6 +55,14 @@ func (s *State) updateCluster(c *UpdateCluster) Result {
 	}
 	if n := len(c.Settings.Docker); n > spec.MaxDocker {
 		return Result{Err: failf(ErrInvalid, "the cluster's settings have %d bytes: use %d at most", n, spec.MaxDocker)}
+	}
+	if c.MeshIsolation != "" && !s.cluster.Mesh {
+		return Result{Err: failf(ErrInvalid, "the cluster has no mesh, so the nodes' own firewalls decide what tasks reach: leave the isolation out")}
+	}
+	if c.PlainTCP != nil || c.MeshIsolation != "" {
+		next := *s.cluster
+		next.PlainTCP, next.MeshIsolation = *cmp.Or(c.PlainTCP, &s.cluster.PlainTCP), cmp.Or(c.MeshIsolation, next.MeshIsolation)
+		s.cluster, s.changed = &next, s.index
 	}
 	s.settings = c.Settings
 	s.settings.Version = s.index
@@ -63,7 +73,7 @@ func (s *State) updateCluster(c *UpdateCluster) Result {
 // OpenCluster turns the state that a node has kept for its own containers into a cluster that others can join. It
 // sets what init would have set. Existing networks keep their subnets.
 type OpenCluster struct {
-	Cluster Cluster   `json:"cluster,omitzero" level:"10"` // only its pools, subnet size, data path port and mesh count
+	Cluster Cluster   `json:"cluster,omitzero" level:"10"` // only its pools, subnet size, data path port, mesh and plain TCP count
 	Node    spec.Node `json:"node,omitzero" level:"10"`    // the only one; its addresses and ports count
 }
 
@@ -74,7 +84,7 @@ func (s *State) openCluster(c *OpenCluster) Result {
 	}
 	next := *s.cluster
 	next.Pools, next.SubnetSize = slices.Clone(c.Cluster.Pools), c.Cluster.SubnetSize
-	next.Mesh = c.Cluster.Mesh
+	next.Mesh, next.MeshIsolation, next.PlainTCP = c.Cluster.Mesh, c.Cluster.MeshIsolation, c.Cluster.PlainTCP
 	next.DataPathPort = cmp.Or(c.Cluster.DataPathPort, defaultPort)
 	if err := ipam.ValidatePools(next.Pools, next.SubnetSize); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}

@@ -17,6 +17,7 @@ import (
 type slotAddrs struct {
 	networks map[string]*network
 	env      slotEnv
+	rules    int
 }
 
 // slotEnv is what slotAddrs needs of the rest of the state.
@@ -30,7 +31,7 @@ type slotEnv interface {
 	retake(network string, addrs []netip.Addr, holder string) error
 }
 
-func (s *State) slotAddrs() slotAddrs { return slotAddrs{s.networks, s} }
+func (s *State) slotAddrs() slotAddrs { return slotAddrs{s.networks, s, s.rules} }
 
 // anySlot is the slot of chosen addresses.
 const anySlot = 0
@@ -111,8 +112,8 @@ func (sa slotAddrs) behind() (names []string) {
 }
 
 // begin gives a new service the default, if it applies.
-func (sa slotAddrs) begin(v *service, rules int) {
-	v.StableByDefault = rules >= spec.LevelStableAddresses && sa.suitsStable(v) && len(sa.behind()) == 0
+func (sa slotAddrs) begin(v *service) {
+	v.StableByDefault = sa.rules >= spec.LevelStableAddresses && sa.suitsStable(v) && len(sa.behind()) == 0
 }
 
 // prepare checks a service's next spec, and takes the addresses that it chooses. u undoes that.
@@ -224,11 +225,13 @@ func (sa slotAddrs) follow(v *service) (replace bool) {
 	v.StableByDefault = v.StableByDefault || sa.onLAN(v) && len(sa.behind()) == 0
 	v.Stable = !v.removed &&
 		(v.Spec.AsksStableAddresses() || v.Spec.StableAddresses == "" && v.StableByDefault && sa.suitsStable(v))
+	sa.park(v, func(spec.SlotAddrs) bool { return v.removed && v.hasSlotVolumes() })
 	sa.drop(v, new(undo), func(k spec.SlotAddrs) bool { return !v.Stable || !v.On(k.Network) })
 	if !v.Stable {
 		return false
 	}
 	sa.tidy(v)
+	sa.unparkNext(v)
 	// Of a slot's tasks, the one that is to stay comes first.
 	worth := func(t *task) int {
 		return slices.Index([]bool{t.Live() && t.rev == v.rev, t.Live(), t.Desired == spec.DesiredRunning, true}, true)
@@ -262,16 +265,16 @@ func (v *service) emptySlots() (out []int) {
 	return slices.Compact(out)
 }
 
-// tidy frees the addresses of empty slots that won't be filled again.
+// tidy parks the addresses of empty slots that won't be filled again.
 func (sa slotAddrs) tidy(v *service) {
 	empty := v.emptySlots()
 	empty = empty[min(len(empty), max(0, v.Spec.Replicas-v.active())):]
-	sa.drop(v, new(undo), func(k spec.SlotAddrs) bool { return slices.Contains(empty, k.Slot) })
+	sa.park(v, func(k spec.SlotAddrs) bool { return slices.Contains(empty, k.Slot) })
 }
 
-// removeSlot frees the addresses of a slot that is gone.
+// removeSlot parks the addresses of a slot that is gone.
 func (sa slotAddrs) removeSlot(v *service, slot int) {
-	sa.drop(v, new(undo), func(k spec.SlotAddrs) bool { return k.Slot == slot })
+	sa.park(v, func(k spec.SlotAddrs) bool { return k.Slot == slot })
 }
 
 // adopt has a task's slot keep the task's addresses, on the networks where it has none yet.
@@ -343,4 +346,13 @@ func (sa slotAddrs) restore(v *service) error {
 		}
 	}
 	return nil
+}
+
+// lacksMAC reports whether a replica has another MAC address than its service chooses.
+func (v *service) lacksMAC() bool {
+	return slices.ContainsFunc(v.tasks, func(t *task) bool {
+		return t.holds() && t.rev == v.rev && t.Desired == spec.DesiredRunning && slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool {
+			return slices.ContainsFunc(v.Spec.Networks, func(want spec.NetworkAttachment) bool { return want.Network == a.Network && want.MAC != a.MAC })
+		})
+	})
 }

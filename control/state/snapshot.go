@@ -106,8 +106,8 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 		if s.nodes[id].expelled {
 			out.Expelled = append(out.Expelled, id)
 		}
-		if devices := s.nodes[id].devices; devices != nil {
-			out.Devices = append(out.Devices, nodeDevices{id, devices})
+		if n := s.nodes[id]; n.devices != nil || n.addrs != nil {
+			out.Devices = append(out.Devices, nodeDevices{id, n.devices, n.addrs})
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.blobs)) {

@@ -66,12 +66,13 @@ type State struct {
 	certified uint64     // index of the last change to a node's certificate
 	hasOld    bool       // a node has a lower feature level than levels.Large
 
-	everywhere map[string]bool     // networks that published ports lead to, by ID
-	publishers map[uint16][]string // sorted names of the services that publish a port
-	svcFolds   map[string]int      // how many of svcNames are this one in lower case
-	standalone map[string]*task    // tasks without a service
-	order      []*node             // by ID
-	position   map[string]int      // in order, by ID
+	surroundings *surroundings
+	everywhere   map[string]bool     // networks that published ports lead to, by ID
+	publishers   map[uint16][]string // sorted names of the services that publish a port
+	svcFolds     map[string]int      // how many of svcNames are this one in lower case
+	standalone   map[string]*task    // tasks without a service
+	order        []*node             // by ID
+	position     map[string]int      // in order, by ID
 
 	// Of the command at hand.
 	marked    []string // see Effect
@@ -83,6 +84,7 @@ type network struct {
 	spec.Network
 	spaces  []*ipam.Space // one per subnet
 	resting resting
+	around  *surroundings
 
 	hosts     map[string]*node    // that have a task with an address on it
 	rehosted  uint64              // index of the last change of hosts
@@ -125,7 +127,8 @@ type node struct {
 	// expelled: it was a manager, and the cluster was made anew without it. It is
 	// still listed for people, and counts nowhere.
 	expelled bool
-	devices  []spec.Device // that can be parents; other nodes aren't told of them
+	devices  []spec.Device  // that can be parents; other nodes aren't told of them
+	addrs    []netip.Prefix // of its machine, as it has reported them
 
 	networks  map[string]bool // on which its tasks have addresses, by ID
 	live      int             // tasks
@@ -164,7 +167,8 @@ func New() *State {
 	}
 	s.volumes, s.users, s.certificates = volumes{newLedger(), s}, newUsers(s), newCertificates(s)
 	s.writers.env, s.fetches = s, fetches{}
-	s.lans = lans{s.networks, s.netNames, s.nodes, s.services, s}
+	s.surroundings = newSurroundings(s)
+	s.lans = lans{s.networks, s.netNames, s.nodes, s.services, s, s.surroundings}
 	s.outside = outside{s, s.networks, map[string]*service{}}
 	return s
 }

@@ -50,7 +50,8 @@ func (h *Host) Trust() (*state.Trust, state.Cluster, error) {
 
 // ClusterInfo returns what was fixed at init, for the API.
 func ClusterInfo(c state.Cluster) *shoalv1.Cluster {
-	out := &shoalv1.Cluster{Id: c.ID, SubnetSize: int32(c.SubnetSize), DataPathPort: int32(c.DataPathPort), Encrypt: c.Encrypt, Mesh: c.Mesh}
+	out := &shoalv1.Cluster{Id: c.ID, SubnetSize: int32(c.SubnetSize), DataPathPort: int32(c.DataPathPort), Encrypt: c.Encrypt, Mesh: c.Mesh,
+		MeshIsolation: c.MeshIsolation, PlainTcp: c.PlainTCP}
 	for _, p := range c.Pools {
 		out.AddressPools = append(out.AddressPools, p.String())
 	}

@@ -15,8 +15,10 @@ import (
 // cache on disk. It is never changed once in use, and its own methods accept a nil receiver.
 type Assignment struct {
 	dataplane.Assignment
-	Trust *Trust `json:"trust,omitempty"` // nil: unchanged. Known from init or join on, while Index is still 0
-	Mesh  bool   `json:"-"`               // the cluster has the mesh; the node's identity keeps that
+	Trust         *Trust `json:"trust,omitempty"`     // nil: unchanged. Known from init or join on, while Index is still 0
+	Mesh          bool   `json:"-"`                   // the cluster has the mesh; the node's identity keeps that
+	MeshIsolation string `json:"-"`                   // the same
+	PlainTCP      bool   `json:"plain_tcp,omitempty"` // busy connections may leave the tunnel
 }
 
 // Plane returns the part that the data plane uses.

@@ -18,7 +18,8 @@ func Decode(msg *shoalv1.AssignmentsResponse, before *Assignment) (*Assignment, 
 		return nil, fmt.Errorf("the managers sent changes since index %d, which this node doesn't have; asking for the whole assignment", msg.Since)
 	}
 	a := &Assignment{Assignment: dataplane.Assignment{Index: msg.Index, Level: int(msg.Level), Large: msg.Large}}
-	a.Proxy, a.Mesh = api.ToProxy(msg.Proxy), msg.GetCluster().GetMesh()
+	a.Proxy, a.Mesh, a.PlainTCP = api.ToProxy(msg.Proxy), msg.GetCluster().GetMesh(), msg.GetCluster().GetPlainTcp()
+	a.MeshIsolation = msg.GetCluster().GetMeshIsolation()
 	for _, t := range msg.Tasks {
 		v, err := api.ToTask(t)
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 func TestFilesRoundTrip(t *testing.T) {
 	id := filled.Value[identity.Identity]()
 	a := filled.Value[assignment.Assignment]()
-	a.Nodes[0].ID, a.Catalog, a.Mesh = id.NodeID, nil, false // the identity keeps that
+	a.Nodes[0].ID, a.Catalog, a.Mesh, a.MeshIsolation = id.NodeID, nil, false, "" // the identity keeps these
 	spec.SortServices(a.Services)
 	b, err := new(assignmentEncoder).encode(&a, &id)
 	if err != nil {

@@ -6,6 +6,8 @@ import (
 	"context"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/spec"
@@ -39,6 +41,21 @@ func Run(ctx context.Context, n *Node, checks ...Check) *shoalv1.DoctorResponse 
 	for _, check := range checks {
 		check(ctx, n, r)
 	}
+	if n.Self.InMesh() {
+		adviseInMesh(r.resp.GetChecks())
+	}
 	fold(r.resp.GetChecks(), n.Self.Name)
 	return r.resp
+}
+
+// adviseInMesh replaces the hints to open the nodes' ports, which in a mesh are all inside of its device.
+func adviseInMesh(checks []*shoalv1.DoctorResponse_Check) {
+	for _, c := range checks {
+		switch c.GetCause().GetCode() {
+		case cause.PathBlocked, cause.GossipBlocked, cause.ManagersBlocked:
+			c.Hint = findings.OpenMesh
+		case cause.NodesSilent:
+			c.Hint = "check that the machine is up and its agent runs; if so, " + findings.OpenMesh
+		}
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // This file implements peer.UserHost: it serves the connections of users, with Shoal's API and with Docker's.
@@ -54,6 +55,9 @@ func (g *Gate) OuterAddrs() []netip.Addr {
 func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c, own := peer.CallerFrom(r.Context()), strings.HasPrefix(r.URL.Path, "/shoal.v1.")
 	a := access.Actor{Key: c.ID, Source: c.Addr.String(), Via: access.ViaDocker}
+	if spec.InMesh(c.Addr) { // the user's own address is unknown
+		a.Source = "via " + a.Source
+	}
 	if own {
 		a.Via = access.ViaContext
 	}
