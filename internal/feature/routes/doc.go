@@ -3,7 +3,7 @@
 // # Map
 //
 //   - routeopt: reads and writes the options of a route
-//   - routing: selects the route of a request, for the proxy and for trace
+//   - routing: selects the route of a request, and its guards, for the proxy and for trace
 //   - htpasswd: the users of basic auth
 //   - certpem: reads and checks certificates
 //   - certpem/certpemtest: makes certificates for tests
@@ -25,7 +25,7 @@
 // control/state/proxy.go, control/state/certificate.go, ingress/routes.go, dataplane/proxy.go, cmd/shoal/internal/routecmd,
 // integration/proxy*_test.go, integration/route*_test.go.
 //
-// Feature level: 11 and 17.
+// Feature level: 11, 17 and 23.
 //
 // Manual: docs/routes.md, docs/route-options.md, docs/traefik.md.
 package routes

@@ -1,28 +1,24 @@
 // Package dnschallenge answers the DNS challenges of ACME (RFC 8555, section 8.4). It has a provider set a TXT record,
 // waits until the zone's name servers have it, and has it removed.
+//
+// lego and certmagic have code for the zone and the wait, too. Theirs takes one list of resolvers for all names, asks name
+// servers only at port 53, and can't tell a server that is out of reach from one that lags.
 package dnschallenge
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/miekg/dns"
 
-	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
 
 const (
 	ttl        = 60 // seconds
-	spreadTime = 2 * time.Minute
-	askEvery   = time.Second
 	removeTime = 20 * time.Second
-	maxAliases = 8
 )
 
 // record is a TXT record. Its name and its zone end with a dot.
@@ -36,20 +32,22 @@ type provider interface {
 
 // Solver answers challenges with one provider.
 type Solver struct {
-	provider provider
-	server   string // HOST:PORT; empty: the machine's resolver
+	provider  provider
+	resolvers []string      // HOST:PORT, in the order in which they are asked
+	primary   string        // the one among them that takes the updates; empty: none
+	wait      time.Duration // spec.Issuer.DNSWait
+	times     times
+	port      string // of name servers
 }
 
 // New returns the Solver for a cluster's settings. secret has the provider's credentials, and command is the program of
 // the provider spec.DNSCommand.
 func New(settings spec.Issuer, secret []byte, command string) (s *Solver, err error) {
-	s = &Solver{server: settings.DNSServer}
-	if _, _, err := net.SplitHostPort(s.server); err != nil && s.server != "" {
-		s.server = net.JoinHostPort(strings.Trim(s.server, "[]"), "53")
-	}
+	s = &Solver{resolvers: resolversOf(settings), wait: settings.DNSWait, times: usualTimes, port: "53"}
 	switch settings.DNSProvider {
 	case spec.DNSRFC2136:
-		s.provider, err = newUpdater(s.server, secret)
+		s.primary = withPort(settings.DNSServer)
+		s.provider, err = newUpdater(s.primary, secret)
 	case spec.DNSCloudflare:
 		s.provider, err = newCloudflare(secret)
 	default:
@@ -82,100 +80,4 @@ func (s *Solver) Present(ctx context.Context, name, value string) (remove func()
 		return nil, errors.Join(err, remove())
 	}
 	return remove, nil
-}
-
-func (s *Solver) resolver() (string, error) {
-	if s.server != "" {
-		return s.server, nil
-	}
-	c, err := dns.ClientConfigFromFile("/etc/resolv.conf")
-	if err != nil || len(c.Servers) == 0 {
-		return "", errors.New("the leader has no resolver: name one with --dns-server")
-	}
-	return net.JoinHostPort(c.Servers[0], c.Port), nil
-}
-
-// ask returns those records of a type that a server has for a name.
-func ask[T dns.RR](ctx context.Context, server, name string, kind uint16) (found []T, _ error) {
-	q := new(dns.Msg).SetQuestion(name, kind).SetEdns0(dns.DefaultMsgSize, false)
-	answer, _, err := new(dns.Client).ExchangeContext(ctx, q, server)
-	if err == nil && answer.Truncated {
-		answer, _, err = (&dns.Client{Net: "tcp"}).ExchangeContext(ctx, q, server)
-	}
-	if err != nil {
-		return nil, err
-	}
-	for _, rr := range answer.Answer {
-		if is, ok := rr.(T); ok && strings.EqualFold(rr.Header().Name, name) {
-			found = append(found, is)
-		}
-	}
-	return found, nil
-}
-
-// locate follows the aliases of a record's name, and sets its zone.
-func (s *Solver) locate(ctx context.Context, r *record) error {
-	server, err := s.resolver()
-	if err != nil {
-		return err
-	}
-	for range maxAliases {
-		aliases, err := ask[*dns.CNAME](ctx, server, r.name, dns.TypeCNAME)
-		if err != nil {
-			return err
-		}
-		// A wildcard's alias answers for any name, and ends when the record exists.
-		wild, _ := ask[*dns.CNAME](ctx, server, "_shoal"+r.name, dns.TypeCNAME)
-		if len(aliases) == 0 || len(wild) > 0 && wild[0].Target == aliases[0].Target {
-			break
-		}
-		r.name = aliases[0].Target
-	}
-	for _, start := range dns.Split(r.name) {
-		if soa, err := ask[*dns.SOA](ctx, server, r.name[start:], dns.TypeSOA); err != nil || len(soa) > 0 {
-			r.zone = r.name[start:]
-			return err
-		}
-	}
-	return fmt.Errorf("%s knows none: check --dns-server", server)
-}
-
-// await waits until all of the zone's name servers that answer have a record. If none answers, the resolver decides.
-func (s *Solver) await(ctx context.Context, r record) error {
-	ctx, cancel := context.WithTimeout(ctx, spreadTime)
-	defer cancel()
-	resolver, err := s.resolver()
-	if err != nil {
-		return err
-	}
-	lacking, answered := nameServers(ctx, resolver, r.zone), false
-	for {
-		lacking = slices.DeleteFunc(lacking, func(server string) bool {
-			all, err := ask[*dns.TXT](ctx, server, r.name, dns.TypeTXT)
-			answered = answered || err == nil
-			return err != nil && ctx.Err() == nil && server != resolver ||
-				slices.ContainsFunc(all, func(t *dns.TXT) bool { return strings.Join(t.Txt, "") == r.value })
-		})
-		switch {
-		case len(lacking) == 0 && answered:
-			return nil
-		case len(lacking) == 0:
-			lacking = []string{resolver}
-		case !sleep.For(ctx, askEvery):
-			return fmt.Errorf("the record %s hasn't reached %s: if the zone has an inner view, name a public resolver "+
-				"with --dns-server", r.name, lacking[0])
-		}
-	}
-}
-
-// nameServers returns the IPv4 addresses of a zone's name servers, with the resolver's port.
-func nameServers(ctx context.Context, resolver, zone string) (servers []string) {
-	_, port, _ := net.SplitHostPort(resolver)
-	names, _ := ask[*dns.NS](ctx, resolver, zone, dns.TypeNS) // without any, the resolver is asked
-	for _, ns := range names {
-		if addrs, _ := ask[*dns.A](ctx, resolver, ns.Ns, dns.TypeA); len(addrs) > 0 {
-			servers = append(servers, net.JoinHostPort(addrs[0].A.String(), port))
-		}
-	}
-	return servers
 }

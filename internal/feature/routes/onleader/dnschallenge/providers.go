@@ -2,6 +2,7 @@ package dnschallenge
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"github.com/libdns/libdns"
 	"github.com/miekg/dns"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
@@ -83,12 +85,26 @@ func (r record) relative() []libdns.Record {
 
 func (c cloudflareAPI) add(ctx context.Context, r record) error {
 	_, err := c.AppendRecords(ctx, r.zone, r.relative())
+	if err != nil && recordExists.MatchString(err.Error()) { // an earlier leader has set it for the same order
+		return nil
+	}
 	return err
 }
 
+// recordExists finds Cloudflare's codes for that, which the library passes on only as text.
+var recordExists = regexp.MustCompile(`\b8105[78]\b`)
+
+// remove repeats a call that has deleted nothing, because the library takes a failed lookup for an empty one.
 func (c cloudflareAPI) remove(ctx context.Context, r record) error {
-	_, err := c.DeleteRecords(ctx, r.zone, r.relative())
-	return err
+	for try := 1; ; try++ {
+		deleted, err := c.DeleteRecords(ctx, r.zone, r.relative())
+		if len(deleted) > 0 {
+			return nil
+		}
+		if try == tries || !sleep.For(ctx, time.Duration(try)*time.Second) {
+			return cmp.Or(err, fmt.Errorf("the API of Cloudflare doesn't list the record %s: remove it if it exists", r.name))
+		}
+	}
 }
 
 // program runs a command with the arguments of lego's provider exec, and the secret on its standard input.

@@ -1,15 +1,20 @@
 package dnschallenge
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"strings"
 	"testing"
 )
 
 // recorder answers as Cloudflare's API does, and notes the requests.
-type recorder struct{ calls []string }
+type recorder struct {
+	calls  []string
+	refuse map[string]int // the next call that ends with a method and a name gets that code
+}
 
 func (r *recorder) Do(req *http.Request) (*http.Response, error) {
 	var body []byte
@@ -24,17 +29,24 @@ func (r *recorder) Do(req *http.Request) (*http.Response, error) {
 		}
 		result = "[" + result + "]"
 	}
-	w := httptest.NewRecorder()
+	w, call := httptest.NewRecorder(), req.Method+" "+path.Base(req.URL.Path)
+	if code := r.refuse[call]; code != 0 {
+		delete(r.refuse, call)
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprintf(w, `{"errors": [{"code": %d, "message": "no"}]}`, code)
+		return w.Result(), nil
+	}
 	_, _ = w.WriteString(`{"success": true, "result": ` + result + "}")
 	return w.Result(), nil
 }
 
+// TestCloudflare meets a record that exists, and a lookup that fails.
 func TestCloudflare(t *testing.T) {
 	p, err := newCloudflare([]byte("\ufefftoken\r\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	api, r := &recorder{}, record{"shop.org.", "_acme-challenge.shop.org.", "value"}
+	api, r := &recorder{refuse: map[string]int{"POST dns_records": 81058, "GET dns_records": 971}}, record{"shop.org.", "_acme-challenge.shop.org.", "value"}
 	p.(cloudflareAPI).HTTPClient = api
 	if err := p.add(t.Context(), r); err != nil {
 		t.Fatal(err)

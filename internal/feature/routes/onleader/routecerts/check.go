@@ -106,6 +106,7 @@ func CheckSecret(st *state.State, b spec.Blob) error {
 
 // Renew has a host's certificate ordered now, or returns why that isn't possible.
 func (k *Keeper) Renew(ctx context.Context, host string) error {
+	host = cmp.Or(k.covering(host), host)
 	h, settings := k.look(host)
 	issuer := issuerOf(h, settings)
 	refuse := func(code connect.Code, format string, args ...any) error {

@@ -23,22 +23,28 @@ func (k *Keeper) Describe(hosts []string) map[string]*shoalv1.CertificateInfo {
 		behind := k.behind(st, nodes)
 		serving, _ := k.serving(nodes)
 		for _, name := range hosts {
-			if h := st.Host(name); h.Secure {
-				all = append(all, situation{h, served.of(h), settings, serving, behind(name)})
+			h := st.Host(name)
+			s := situation{name, h, served.of(h), settings, serving, behind(name)}
+			if w, ok := cover(st, h, settings); ok {
+				s.host = w
+			}
+			if h.Secure {
+				all = append(all, s)
 			}
 		}
 	})
 	out := make(map[string]*shoalv1.CertificateInfo, len(all))
 	for _, s := range all { // without the state's lock, because parsing takes most of the time
 		s.host = k.withWish(s.host)
-		out[s.host.Host] = s.describe(time.Now())
+		out[s.name] = s.describe(time.Now())
 	}
 	return out
 }
 
 // situation is all that describes one host's certificate.
 type situation struct {
-	host        state.Host
+	name        string
+	host        state.Host // that the certificate is ordered for
 	certificate spec.Certificate
 	settings    spec.Issuer
 	serving     bool // a proxy would answer a challenge
@@ -47,6 +53,9 @@ type situation struct {
 
 func (s situation) describe(now time.Time) *shoalv1.CertificateInfo {
 	info := &shoalv1.CertificateInfo{State: spec.CertificatePending, Secret: s.host.Secret, Behind: s.behind}
+	if s.name != s.host.Host {
+		info.Wildcard = s.host.Host
+	}
 	leaf, err := certpem.Leaf(s.certificate.Chain)
 	if err == nil {
 		info.IssuedBy = oneLine(cmp.Or(leaf.Issuer.CommonName, leaf.Issuer.String()))

@@ -185,7 +185,7 @@ func (k *Keeper) act(ctx context.Context, a *agenda, hosts []string) {
 			at = ask
 		}
 		switch {
-		case next == nothing || ctx.Err() != nil:
+		case next == nothing || ctx.Err() != nil || next == order && k.covering(host) != "":
 		case at.After(time.Now()):
 			a.postpone(host, at)
 		case next == markUnused:
@@ -224,7 +224,7 @@ func (k *Keeper) orderIfDue(ctx context.Context, host string) {
 		k.awaitProxies(ctx)
 	}
 	h, settings = k.look(host)
-	if next, at := plan(h, settings); next != order || at.After(time.Now()) || ctx.Err() != nil {
+	if next, at := plan(h, settings); next != order || at.After(time.Now()) || ctx.Err() != nil || k.covering(host) != "" {
 		return
 	}
 	certificate, failure := k.order(ctx, h, settings)

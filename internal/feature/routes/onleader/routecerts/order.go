@@ -28,7 +28,7 @@ const (
 
 // order gets a certificate from the ACME directory of the settings. It finishes the host's open order if there is one.
 func (k *Keeper) order(ctx context.Context, h state.Host, settings spec.Issuer) (*state.Issued, *orderError) {
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout+settings.DNSWait)
 	defer cancel()
 	s := k.session(settings)
 	defer s.HTTPClient.CloseIdleConnections()

@@ -132,6 +132,11 @@ func newServed(st *state.State) served { return served{st, map[string]spec.Certi
 
 // of returns a host's chain and key, which are empty if it has or needs none.
 func (s served) of(h state.Host) spec.Certificate {
+	// A wildcard that has lost its route still serves until the host has its own certificate.
+	if w, ok := wildcardFor(s.st, h); ok && w.Issued != nil && w.Issued.Issuer != spec.IssuerCluster &&
+		(h.Issued == nil || w.Issued.Expires > h.Issued.Expires) {
+		h.Issued = w.Issued
+	}
 	switch {
 	case h.Managed() && h.Issued != nil:
 		return spec.Certificate{Chain: h.Issued.Chain, Key: h.Issued.Key}
