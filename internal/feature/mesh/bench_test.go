@@ -93,6 +93,7 @@ func benches(t *testing.T, test func(fresh func(nodes ...Node) *bench)) {
 			b.e = New(benchSelf, MaxMTU, b)
 			b.e.SetAddrs([]netip.Prefix{netip.PrefixFrom(inside.Addr(), 24)}, 1500)
 			b.e.SetNodes(nodes)
+			b.e.entry.due = time.Now().Add(time.Hour) // TestEntry has its measurements
 			return b.forget()
 		})
 	})
@@ -131,7 +132,7 @@ func (b *bench) check(rule string, words ...string) *bench {
 
 func (b *bench) status() string {
 	kinds := strings.Fields("LAN direct TCP relayed relayedTCP none")
-	reasons := strings.Fields("- searching noUDPHere noUDPThere sameNAT newPortsHere newPortsThere newPortsSomewhere noAnswer noRelay")
+	reasons := strings.Fields("- searching noUDPHere noUDPThere sameNAT newPortsHere newPortsThere newPortsSomewhere noAnswer noRelay noSharedIP lossyUDP")
 	s := b.e.Status()
 	text := fmt.Sprintf("= MTU %d", b.e.MTU())
 	for _, w := range s.Ways {
@@ -152,7 +153,7 @@ func (b *bench) status() string {
 }
 
 func (f noteFlags) names() (out []string) {
-	for i, name := range strings.Fields("answer call inUse wide home hasData stuck lacksUDP newPorts otherPort gotData noNAT") {
+	for i, name := range strings.Fields("answer call inUse wide home hasData stuck lacksUDP newPorts otherPort gotData noNAT open unasked probing byLink") {
 		if f&(1<<i) != 0 {
 			out = append(out, name)
 		}
@@ -168,6 +169,9 @@ func (b *bench) Send(to Place, head, body []byte) {
 		place += " from " + to.Local.String()
 	} else if !to.Local.IsValid() {
 		place += " from any"
+	}
+	if to.Side {
+		place += " by the second port"
 	}
 	h, ok := readHeader(packet)
 	switch {
@@ -211,6 +215,20 @@ func (b *bench) sentNote(h header, packet []byte, to Place, place string) {
 func (b *bench) Knock(to netip.AddrPort, packet []byte) {
 	h, _ := readHeader(packet)
 	b.note("knock for %d at %s", h.to, to)
+}
+
+func (b *bench) Probe(to netip.AddrPort, _ []byte) { b.note("unasked to %s", to) }
+
+// Source returns the machine's address in the other's subnet, or else its first one of that IP version.
+func (b *bench) Source(to netip.Addr) (from netip.Addr) {
+	for _, p := range slices.Backward(b.e.own) {
+		if p.Contains(to) {
+			return p.Addr()
+		} else if p.Addr().Is4() == to.Is4() {
+			from = p.Addr()
+		}
+	}
+	return from
 }
 
 func (b *bench) Greet(number int) { b.note("greet %d", number) }
@@ -314,7 +332,12 @@ func (b *bench) send(number int, packets ...[]byte) *bench {
 	return b
 }
 
-func (b *bench) do(f func(e *Engine)) *bench { f(b.e); return b }
+func (b *bench) do(f func(e *Engine)) *bench {
+	due := b.e.entry.due
+	f(b.e)
+	b.e.entry.due = due
+	return b
+}
 
 // data returns a packet of WireGuard with a size.
 func data(size int) []byte { return append([]byte{wgData}, make([]byte, size-1)...) }

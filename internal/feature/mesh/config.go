@@ -36,6 +36,16 @@ type Self struct {
 	Number  int    `json:"number"`
 	Key     Key    `json:"key"`  // private
 	Port    uint16 `json:"port"` // UDP and TCP
+	// Settings are those to start with. Other ones don't make another node, so the process gets them apart.
+	Settings Settings `json:"-"`
+}
+
+// Settings are what the agent can change while the mesh runs.
+type Settings struct {
+	Forwarded bool `json:"forwarded,omitempty"` // a NAT is said to pass the mesh's port to this node
+	// Isolated: this node's tasks send from its address for tasks, which reaches only published ports at other nodes.
+	Isolated bool `json:"isolated,omitempty"`
+	Routes   bool `json:"routes,omitempty"` // the node's proxy listens, so its ports count as published
 }
 
 // Link is a TCP connection that carries packets. Its values are comparable.
@@ -46,6 +56,7 @@ type Place struct {
 	Addr  netip.AddrPort
 	Local netip.Addr // the address to send from; invalid: the route's
 	Link  Link       // nil: UDP
+	Side  bool       // the flow is one of a second port, which the kernel has chosen
 }
 
 // Sender sends a packet that consists of head and body. It doesn't wait, and keeps neither slice.
@@ -59,6 +70,10 @@ type Machine interface {
 	// Knock sends a packet that passes this node's router and expires at the next. It opens the NAT here, and leaves
 	// no entry in the other NAT that would take the port.
 	Knock(to netip.AddrPort, packet []byte)
+	// Probe sends a packet from a new port, so that a firewall can't take it for an answer.
+	Probe(to netip.AddrPort, packet []byte)
+	// Source returns the address from which the machine would send to another, or the zero Addr.
+	Source(to netip.Addr) netip.Addr
 	// Dial opens a link. The Machine gives its packets to Receive, and calls Closed at its end.
 	Dial(ctx context.Context, to netip.AddrPort) (Link, error)
 	// Greet has WireGuard send something to a node, so that it shakes hands if it must.

@@ -27,6 +27,9 @@ type Process interface {
 	Close() error
 }
 
+// Adjustable is a Process that takes new Settings while it runs.
+type Adjustable interface{ Set(Settings) error }
+
 // Launcher connects to the process of a node. It starts one, or replaces it, if necessary. It returns when the mesh's
 // device has its address.
 type Launcher interface {

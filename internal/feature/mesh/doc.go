@@ -9,6 +9,9 @@
 // Each node keeps ways to a few relays, its homes. They tell it its public address, and pass on its calls. A call has the
 // caller's addresses, and its answer those of the other end. Then both send to these, which opens ordinary NATs.
 //
+// A node believes what it has measured: that a way is a LAN, that it loses few packets (loss.go), and that strangers
+// reach this node, which makes it a relay (entry.go).
+//
 // A pair without traffic sleeps, and costs neither packets nor time.
 //
 // # Map
@@ -20,9 +23,9 @@
 //   - onnode: starts the process, tells it of the nodes, and moves a node into the mesh
 //   - onleader: turns the mesh on, and keeps the ways that nodes report
 //
-// Elsewhere: spec/mesh*.go, api/mesh.go, control/state/mesh.go, gossip/echo.go, lab/site.go, integration/mesh*_test.go.
+// Elsewhere: spec/mesh*.go, api/mesh.go, control/state/mesh.go, gossip/distances.go, lab/site.go, integration/mesh*_test.go.
 //
-// Feature level: 20.
+// Feature level: 20; 23 for the isolation of hosts from tasks.
 //
 // Manual: docs/mesh.md.
 package mesh

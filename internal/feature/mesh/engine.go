@@ -38,6 +38,8 @@ type Engine struct {
 	relays []*pair // the best first
 	homes  []*pair
 	own    []netip.Prefix
+	inVPNs []netip.Addr // those of own that are on tunnels
+	entry  entry
 	uplink int // MTU of the default route; 0: unknown
 	mtu    int // that the device should have
 	dials  []dial
@@ -117,8 +119,16 @@ func (e *Engine) SetAddrs(own []netip.Prefix, uplink int) {
 	e.mtu = e.fittingMTU(time.Now())
 }
 
+// SetTunnels tells the Engine which of the machine's addresses are those of other VPNs.
+func (e *Engine) SetTunnels(addrs []netip.Addr) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.inVPNs = addrs
+}
+
 // moved has all pairs check their ways, because this node has another address.
 func (e *Engine) moved() {
+	e.entry.due = time.Time{}
 	for p := range e.awake {
 		p.doubted = true
 		p.search.again()
@@ -174,6 +184,7 @@ func (e *Engine) tick(now time.Time) (pause time.Duration, dials []dial) {
 			pause = fastTick
 		}
 	}
+	e.checkEntry(now)
 	e.mtu = e.fittingMTU(now)
 	dials, e.dials = e.dials, nil
 	return pause, dials

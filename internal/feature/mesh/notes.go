@@ -26,6 +26,8 @@ type ping struct {
 	way  *way
 	at   time.Time
 	size int // of a padded one
+	// counted is set once it is among its way's losses.
+	counted, probing bool
 }
 
 // ping asks whether a way works.
@@ -33,7 +35,9 @@ func (e *Engine) ping(p *pair, w *way, flags noteFlags, now time.Time) {
 	if !w.waiting {
 		w.asked, w.waiting = now, true
 	}
-	e.sendNote(p, w, note{flags: flags, id: p.expect(w, 0, now), seen: w.addr}, 0, now)
+	id := p.expect(w, 0, now)
+	p.pings[len(p.pings)-1].probing = flags&probing != 0
+	e.sendNote(p, w, note{flags: flags, id: id, seen: w.addr}, 0, now)
 }
 
 // expect returns the ID of a new ping.
@@ -43,7 +47,7 @@ func (p *pair) expect(w *way, size int, now time.Time) uint64 {
 	if len(p.pings) >= maxPings {
 		p.pings = slices.Delete(p.pings, 0, 1)
 	}
-	p.pings = append(p.pings, ping{binary.BigEndian.Uint64(id[:]), w, now, size})
+	p.pings = append(p.pings, ping{id: binary.BigEndian.Uint64(id[:]), way: w, at: now, size: size})
 	return p.pings[len(p.pings)-1].id
 }
 
@@ -94,6 +98,12 @@ func (e *Engine) hearNote(p, relay *pair, h header, sealed []byte, from Place) {
 		return
 	}
 	now, key := time.Now(), keyOf(from)
+	if n.flags&isUnasked != 0 {
+		if relay == nil {
+			e.entry.reached(now)
+		}
+		return
+	}
 	if relay != nil {
 		key = wayKey{via: relay}
 	}
@@ -123,9 +133,11 @@ func (e *Engine) hearPing(p *pair, w *way, n note, from Place, now time.Time) {
 	if n.flags&isCall != 0 {
 		e.hearCall(p, n.addrs, w.rtt, now)
 	}
+	e.noteCalled(n.seen.Addr(), now)
+	probed := probing.when(n.flags&probing != 0 && e.probe(p, w, n.flags&probeByLink != 0, now))
 	usual := w.local
 	w.local = from.Local // the answer leaves from the address that was asked
-	e.sendNote(p, w, note{flags: isAnswer | n.flags&isCall | noNAT.when(n.seen.Addr() == from.Local), id: n.id, seen: w.addr}, 0, now)
+	e.sendNote(p, w, note{flags: isAnswer | probed | n.flags&isCall | noNAT.when(n.seen.Addr() == from.Local), id: n.id, seen: w.addr}, 0, now)
 	w.local = usual
 	moved := n.flags&inUse != 0 && p.theirs != w
 	if moved {
@@ -153,7 +165,7 @@ func (e *Engine) hearAnswer(p *pair, w *way, n note, from Place, now time.Time) 
 		return
 	}
 	p.pings = slices.Delete(p.pings, i, i+1)
-	p.traits, w.wide = n.flags&(lacksUDP|newPorts|otherPort), n.flags&isWide != 0
+	p.traits, w.wide = n.flags&(lacksUDP|newPorts|otherPort|isOpen), n.flags&isWide != 0
 	if x.size > 0 {
 		was := e.isWide(w)
 		if w.size.arrived(x.size); e.isWide(w) != was {
@@ -162,22 +174,31 @@ func (e *Engine) hearAnswer(p *pair, w *way, n note, from Place, now time.Time) 
 		return
 	}
 	w.answer(now.Sub(x.at), now)
+	p.countLosses(x)
+	if x.probing {
+		e.entry.answers++
+	}
+	if n.flags&probing != 0 {
+		e.entry.probes++
+	}
 	if w == p.current {
 		p.unheard = time.Time{}
 		e.checkFilter(p, n, now)
 	}
 	if w.addr.IsValid() {
 		w.local = from.Local
-		w.lan = n.flags&noNAT != 0 && e.isOwn(n.seen.Addr()) &&
+		beside := n.flags&noNAT != 0 && e.isOwn(n.seen.Addr()) &&
 			slices.ContainsFunc(e.own, func(o netip.Prefix) bool { return o.Contains(w.addr.Addr()) })
+		w.detour = slices.Contains(e.inVPNs, w.local) || beside && w.least >= lanTrip
+		w.lan = beside && !w.detour
 		e.sighted(p, w, n.seen, now)
 	}
 	if n.flags&isCall != 0 {
 		p.search.addrs = n.addrs
-		e.tryAddrs(p, n.addrs, now)
+		e.tryAddrs(p, n.addrs, false, now)
 	}
 	e.choose(p, now)
-	if c := p.current; c != nil && w != c && w.streak < proof && w.beats(c) {
+	if c := p.current; c != nil && w != c && w.streak < p.proof() && p.prefers(w, c) {
 		e.ping(p, w, 0, now)
 	}
 }
@@ -202,6 +223,9 @@ func (e *Engine) checkFilter(p *pair, answer note, now time.Time) {
 func (e *Engine) sighted(p *pair, w *way, at netip.AddrPort, now time.Time) {
 	if !usable(at) || w != p.current && p.isHop() && p.current.addr.Addr().Is6() == at.Addr().Is6() {
 		return
+	}
+	if w.side {
+		at = netip.AddrPortFrom(at.Addr(), e.self.Port) // most NATs keep it
 	}
 	s := &p.seen[0]
 	if at.Addr().Is6() {
@@ -237,7 +261,7 @@ func (e *Engine) sightings(now time.Time) (out []netip.AddrPort) {
 	return out
 }
 
-// traits returns what keeps this node from direct ways.
+// traits returns what keeps this node from direct ways, or helps others to them.
 func (e *Engine) traits(now time.Time) noteFlags {
 	udp, tcp := false, false
 	for _, p := range e.homes {
@@ -245,7 +269,7 @@ func (e *Engine) traits(now time.Time) noteFlags {
 			udp, tcp = udp || p.current.link == nil, tcp || p.current.link != nil
 		}
 	}
-	flags, seen := lacksUDP.when(tcp && !udp), e.sightings(now)
+	flags, seen := lacksUDP.when(tcp && !udp)|isOpen.when(e.entry.verdict == Reached), e.sightings(now)
 	for i, a := range seen {
 		again := slices.ContainsFunc(seen[:i], func(b netip.AddrPort) bool { return a.Addr() == b.Addr() })
 		flags |= otherPort.when(a.Port() != e.self.Port) | newPorts.when(again)

@@ -53,12 +53,14 @@ type pair struct {
 	search  search
 	shake   handshake
 	doubted bool // current must be checked now
+	wary    bool // a way of the pair has lost many packets, and no direct one has been clean since
 	long    bool // long packets were sent since the last check of their size
 
 	touched, busy, busySince     time.Time
 	unheard                      time.Time // since when packets are sent and none is received
 	dataSent, dataSince, dataGot time.Time // the last packet; the first of a run; the last from the other end
-	lost                         time.Time // when current failed
+	chosen, lost                 time.Time // when current became that; when it failed
+	probed                       time.Time // when it last got a probe
 	homeSince                    time.Time // zero: it isn't a home
 	guest                        time.Time // when it last said that this node is its home
 
@@ -140,7 +142,7 @@ func keyOf(at Place) wayKey {
 	if at.Link != nil {
 		return wayKey{link: at.Link}
 	}
-	return wayKey{addr: at.Addr}
+	return wayKey{addr: at.Addr, side: at.Side}
 }
 
 func (e *Engine) wake(p *pair, now time.Time) {
@@ -158,7 +160,7 @@ func (e *Engine) sleep(p *pair) {
 		p.last = p.current
 		p.last.waiting, p.last.misses = false, 0
 	}
-	p.current, p.theirs, p.pings, p.held = nil, nil, nil, nil
+	p.current, p.theirs, p.pings, p.held, p.wary = nil, nil, nil, nil, false
 	p.drop(func(w *way) bool { return w != p.last })
 	e.publish(p)
 }
@@ -172,10 +174,13 @@ func (e *Engine) tend(p *pair, now time.Time) (soon bool) {
 		return false
 	}
 	for _, w := range p.ways {
-		was := w.failed
+		was, streak := w.failed, w.streak
 		if w.expire(now); w == p.current && w.failed && !was {
-			p.lost = now
+			p.lost, p.wary = now, p.wary || w.losses.percent() >= failingLoss
 			e.machine.Changed()
+		}
+		if c := p.current; c.works() && (c.link != nil || c.tcp) && w.addr.IsValid() && streak > 0 && w.streak == 0 {
+			p.wary = true // UDP isn't blocked, but has lost a ping of its proof
 		}
 	}
 	p.drop(func(w *way) bool {
@@ -194,7 +199,7 @@ func (e *Engine) tend(p *pair, now time.Time) (soon bool) {
 	soon = e.measure(p, now) || soon
 	soon = e.repeatHandshake(p, now) || soon
 	e.publish(p)
-	return soon || p.current.works() && (p.current.misses > 0 || p.current.waiting && p.current.rtt > fastTick/2)
+	return soon || p.current.works() && (p.current.misses > 0 || p.current.losses.doubtful() || p.current.waiting && p.current.rtt > fastTick/2)
 }
 
 // count takes the traffic since the last tick.
@@ -229,12 +234,19 @@ func (p *pair) count(traffic uint32, now time.Time) {
 // pingPause returns the time between two pings on the current way.
 func (p *pair) pingPause(now time.Time) time.Duration {
 	switch {
+	case p.current.losses.doubtful():
+		return samplePause
 	case !p.unheard.IsZero() && now.Sub(p.unheard) >= unheardPing+p.current.rtt:
 		return unheardPing
 	case p.isBusy(now):
 		return busyPing
 	}
 	return homePing
+}
+
+// prefers reports whether a way should replace another. The pair also follows the other end to another port of its address.
+func (p *pair) prefers(w, o *way) bool {
+	return w.beats(o) || w == p.theirs && w.addr.IsValid() && w.addr.Addr() == o.addr.Addr() && w.addr != o.addr && !w.side && !p.wary
 }
 
 // choose makes the best way that works the current one.
@@ -244,17 +256,21 @@ func (e *Engine) choose(p *pair, now time.Time) {
 		best = nil
 	}
 	for _, w := range p.ways {
-		if !w.works() || w.misses > 0 || now.Sub(w.answered) > fresh || proven && w.streak < proof || w.via != nil && w.via.gone {
+		if !w.works() || w.misses > 0 || now.Sub(w.answered) > fresh || proven && w.streak < p.proof() ||
+			w.via != nil && w.via.gone {
 			continue
 		}
-		if best == nil || w.beats(best) {
+		if best == nil || p.prefers(w, best) {
 			best = w
 		}
 	}
 	if best == nil || best == p.current {
 		return
 	}
-	p.dataSince = now
+	if was := p.current; was != nil && was.losses.bad() {
+		was.losses = losses{} // it has to prove itself anew
+	}
+	p.dataSince, p.chosen = now, now
 	p.current, p.last, p.doubted = best, nil, true // its next ping tells the other end
 	e.publish(p)
 	for _, packet := range p.held {
@@ -285,7 +301,7 @@ func (e *Engine) publish(p *pair) {
 	e.machine.Changed()
 }
 
-func (w *way) place() Place { return Place{Addr: w.addr, Local: w.local, Link: w.link} }
+func (w *way) place() Place { return Place{Addr: w.addr, Local: w.local, Link: w.link, Side: w.side} }
 
 // carries returns the longest packet that a way takes in one piece.
 func (w *way) carries() int {
@@ -297,7 +313,7 @@ func (w *way) carries() int {
 
 // isWide reports whether a way is direct, and takes this node's longest packets without a header.
 func (e *Engine) isWide(w *way) bool {
-	return w.addr.IsValid() && !w.filtered && w.carries() >= e.mtu+sealing
+	return w.addr.IsValid() && !w.filtered && !w.side && w.carries() >= e.mtu+sealing
 }
 
 // Closed tells the Engine that a link has ended.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -100,7 +101,7 @@ func TestRulesOfSearch(t *testing.T) {
 		odd := with(node(2), "192.168.1.1:2377", "192.168.1.1:9", "10.0.0.2:2377", "203.0.113.2:0", "127.0.0.1:2377", "240.85.0.2:2377", "[fd00::2]:2377", "203.0.113.2:2377")
 		fresh(odd).talk(2, 100, 0, 100*ms).check("this node's own address and impossible ones aren't tried")
 		fresh(odd).do(own("198.51.100.1/24")).talk(2, 100, 0, 100*ms).check("a public machine tries no private address of its IP version")
-		fresh(odd).do(own("198.51.100.1/24", "10.0.0.1/24")).talk(2, 100, 0, 100*ms).check("unless it has one")
+		fresh(odd).do(own("198.51.100.1/24", "10.0.0.1/24")).talk(2, 100, 0, 100*ms).check("unless a private address of its own leads there")
 		odd.Relay = true
 		fresh(odd).do(own("198.51.100.1/24")).run(100 * ms).check("or the other is a relay")
 		fresh(Node{Number: 2, Endpoints: node(2).Endpoints}).talk(2, 100, 0, 2*sec).hear(2, 0, from(at(2)), note{}).check("a node without a key gets no note")
@@ -237,7 +238,7 @@ func TestRulesOfLinks(t *testing.T) {
 		fresh(many).run(5*sec).check("the third round dials four addresses of a relay, and waits for them", "dial")
 		b := fresh(relayNode(3))
 		b.dial = func(netip.AddrPort) (Link, error) { return nil, errors.New("refused") }
-		if b.run(4*sec).check("a failed dial is repeated", "dial", "invalid"); len(b.e.pair(3).ways) != 1 {
+		if b.run(4*sec).check("a failed dial is repeated", "dial", "invalid"); slices.ContainsFunc(b.e.pair(3).ways, func(w *way) bool { return !w.addr.IsValid() }) {
 			t.Error("a failed dial gives a way")
 		}
 		b = fresh(relayNode(3)).answers(3, at(3), end{}).run(sec).silent(3, at(3)).forget()
@@ -266,7 +267,7 @@ func TestRulesOfLinks(t *testing.T) {
 			b, _ = dialing(true, relayNode(3))
 			p := b.e.pair(3)
 			change(b.run(100 * ms))
-			if b.forget().e.dial(context.Background(), dial{p, at(3)}); len(b.log) != 1 || b.log["close link 1"] == nil {
+			if b.forget().e.dial(context.Background(), dial{pair: p, to: at(3)}); len(b.log) != 1 || b.log["close link 1"] == nil {
 				t.Errorf("a link that comes when the pair %s: %v", rule, b.log)
 			}
 		}
@@ -294,7 +295,7 @@ func TestRulesOfSizes(t *testing.T) {
 			silent(4, at(4)).run(10*sec).check("that works", "-").
 			answers(4, at(4), narrow(1460)).run(3*sec).check("it grows only 20 s after the start", "-").
 			run(5*sec).check("as now", "-").
-			silent(3, at(3)).silent(4, at(4)).run(50*sec).check("and a minute after a home was lost", "-").
+			silent(4, at(4)).run(10*sec).silent(3, at(3)).run(50*sec).check("and a minute after a home was lost", "-").
 			run(20*sec).check("as then", "-").
 			do(func(e *Engine) { e.SetAddrs(e.own, 1450) }).check("the uplink limits it at once", "-").
 			do(func(e *Engine) { e.SetAddrs(e.own, 0) }).check("unless it is unknown", "-")

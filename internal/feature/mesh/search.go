@@ -16,10 +16,13 @@ const (
 	lostLong  = 30 * time.Second
 	// betterPause is the longest pause while a way works. It lets a NAT forget an attempt that took a port.
 	betterPause = 45 * time.Second
+	// portRest is longer than NATs keep a flow without packets. Linux keeps one for 180 s at most.
+	portRest = 200 * time.Second
 
-	tcpRound = 2 // the first round that opens links
-	dialTime = 3 * time.Second
-	maxDials = 4 // of a round
+	badRounds = 30 // that follow each other closely while the way loses packets
+	tcpRound  = 2  // the first round that opens links
+	dialTime  = 3 * time.Second
+	maxDials  = 4 // of a round
 )
 
 // search is a pair's search for a way, or for a better one.
@@ -29,6 +32,7 @@ type search struct {
 	sound   bool      // the current way answered at the last step
 	resumed bool      // the way from before the pair's sleep was tried
 	dialing int
+	rested  time.Time // when the mesh's own port was last tried beside a way from the second one
 
 	addrs  []netip.AddrPort // from the other end's last call
 	answer time.Time        // when to send to these, because the other end has called; zero: never
@@ -42,7 +46,7 @@ func (e *Engine) seek(p *pair, now time.Time) bool {
 	s, w := &p.search, p.current
 	if !s.answer.IsZero() && !now.Before(s.answer) {
 		s.answer = time.Time{}
-		e.tryAddrs(p, s.addrs, now)
+		e.tryAddrs(p, s.addrs, false, now)
 	}
 	if p.last != nil && !s.resumed {
 		s.resumed = true
@@ -56,13 +60,16 @@ func (e *Engine) seek(p *pair, now time.Time) bool {
 		s.again()
 	}
 	s.sound = sound
-	if sound && (w.lan || w.kind() == Direct && s.resumed && now.Sub(p.busySince) < busyFor) {
+	straight := sound && w.straight()
+	if straight && (w.lan && w.rtt < worthGain || s.resumed && now.Sub(p.busySince) < busyFor) {
 		return false
 	}
 	pause := min(firstPause<<min(max(s.round-1, 0), 10), betterPause)
 	switch {
-	case sound && w.kind() == Direct && s.round > 1:
+	case straight && s.round > 1:
 		pause = betterPause
+	case sound && w.losses.bad() && s.round < badRounds:
+		pause = min(pause, 2*lostPause)
 	case w.works() && !sound:
 		pause = firstPause
 	case !sound && now.Sub(p.lost) > lostLong && s.round > 30:
@@ -84,9 +91,27 @@ func (e *Engine) round(p *pair, sound bool, now time.Time) {
 		w.local = netip.Addr{} // the machine may have lost that address
 		e.ping(p, w, 0, now)
 	}
-	e.tryAddrs(p, p.node.Endpoints, now)
-	if sound && w.kind() == Direct {
-		return // only a LAN is better
+	if sound && w.side && w.straight() {
+		// The NAT has a dead flow for the mesh's own port, which each packet would keep.
+		if now.Sub(p.chosen) < portRest || now.Sub(p.search.rested) < portRest {
+			return
+		}
+		p.search.rested = now
+	}
+	e.tryAddrs(p, p.node.Endpoints, false, now)
+	if sound && w.straight() {
+		return
+	}
+	bad := w != nil && w.losses.bad()
+	if p.node.Relay && p.search.round > tcpRound && (!p.isHop() || w.link != nil || bad) {
+		e.tryAddrs(p, p.node.Endpoints[:min(len(p.node.Endpoints), 1)], true, now)
+	}
+	linked := false
+	for _, other := range p.ways {
+		if bad && other.link != nil && other.misses < failMisses {
+			linked = true
+			e.ping(p, other, 0, now)
+		}
 	}
 	for _, home := range e.homes {
 		if home != p && home.isHop() {
@@ -97,41 +122,37 @@ func (e *Engine) round(p *pair, sound bool, now time.Time) {
 			e.ping(p, p.way(wayKey{via: home}), isCall, now)
 		}
 	}
-	if p.node.Relay && p.search.round >= tcpRound && p.search.dialing == 0 && (!p.isHop() || w.misses >= tcpRound) {
+	if p.node.Relay && p.search.round >= tcpRound && p.search.dialing == 0 && (!p.isHop() || w.misses >= tcpRound || bad && !linked) {
 		for _, to := range p.node.Endpoints[:min(len(p.node.Endpoints), maxDials)] {
 			p.search.dialing++
-			e.dials = append(e.dials, dial{p, to})
+			e.dials = append(e.dials, dial{pair: p, to: to})
 		}
 	}
 }
 
-func (e *Engine) tryAddrs(p *pair, addrs []netip.AddrPort, now time.Time) {
+// tryAddrs pings addresses, with side from the second port.
+func (e *Engine) tryAddrs(p *pair, addrs []netip.AddrPort, side bool, now time.Time) {
 	for _, a := range addrs {
 		if e.isOwn(a.Addr()) && a.Port() == e.self.Port {
 			continue // another site has the same private range
 		}
-		if !spec.PublicAddr(a.Addr()) && !p.node.Relay && e.isPublic(a.Addr().Is4()) {
-			continue // a hoster would take such packets for a scan
+		if !p.node.Relay && e.wouldScan(a.Addr()) {
+			continue
 		}
-		if w := p.way(wayKey{addr: a}); (w != p.current || w.failed) && (w.asked.IsZero() || now.Sub(w.asked) >= pingGap) {
+		if w := p.way(wayKey{addr: a, side: side}); (w != p.current || w.failed) && (w.asked.IsZero() || now.Sub(w.asked) >= pingGap) {
 			w.waiting = false
 			e.ping(p, w, 0, now)
 		}
 	}
 }
 
-// isPublic reports whether this machine has addresses of an IP version, and only public ones.
-func (e *Engine) isPublic(v4 bool) (public bool) {
-	for _, own := range e.own {
-		if own.Addr().Is4() == v4 {
-			if !spec.PublicAddr(own.Addr()) {
-				return false
-			}
-			public = true
-		}
-	}
-	return public
+// leavesPublic reports whether packets to an address would leave from a public one.
+func (e *Engine) leavesPublic(to netip.Addr) bool {
+	return slices.ContainsFunc(e.own, func(p netip.Prefix) bool { return spec.PublicAddr(p.Addr()) }) && spec.PublicAddr(e.machine.Source(to))
 }
+
+// wouldScan reports whether packets to an address would go to a hoster who takes them for a scan.
+func (e *Engine) wouldScan(to netip.Addr) bool { return !spec.PublicAddr(to) && e.leavesPublic(to) }
 
 // hearCall opens this node's NAT to a caller. Its own pings follow when the caller has had time to open the other NAT.
 func (e *Engine) hearCall(p *pair, addrs []netip.AddrPort, rtt time.Duration, now time.Time) {
@@ -139,7 +160,7 @@ func (e *Engine) hearCall(p *pair, addrs []netip.AddrPort, rtt time.Duration, no
 		return // the same call by another relay
 	}
 	for _, a := range addrs {
-		if head, body := e.seal(p, note{}, 0); body != nil && !e.isOwn(a.Addr()) && !e.isPublic(a.Addr().Is4()) {
+		if head, body := e.seal(p, note{}, 0); body != nil && !e.isOwn(a.Addr()) && !e.leavesPublic(a.Addr()) {
 			e.machine.Knock(a, append(head, body...))
 		}
 	}
@@ -148,13 +169,18 @@ func (e *Engine) hearCall(p *pair, addrs []netip.AddrPort, rtt time.Duration, no
 
 // dial is a link that Run is to open.
 type dial struct {
-	pair *pair
-	to   netip.AddrPort
+	pair  *pair
+	to    netip.AddrPort
+	probe []byte // in place of a pair: the only packet of the link
 }
 
 func (e *Engine) dial(ctx context.Context, d dial) {
 	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
+	if d.probe != nil {
+		e.dialProbe(ctx, d)
+		return
+	}
 	link, err := e.machine.Dial(ctx, d.to)
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -163,7 +189,7 @@ func (e *Engine) dial(ctx context.Context, d dial) {
 	if err != nil {
 		return
 	}
-	if !p.isAwake.Load() || p.isHop() && p.current.misses == 0 {
+	if !p.isAwake.Load() || p.isHop() && p.current.misses == 0 && !p.current.losses.bad() {
 		link.Close()
 		return
 	}

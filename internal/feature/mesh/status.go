@@ -22,6 +22,8 @@ const (
 	NewPortsSomewhere
 	NoAnswer
 	NoRelay
+	NoSharedIP
+	LossyUDP
 )
 
 // Way is how this node reaches another.
@@ -32,6 +34,7 @@ type Way struct {
 	Addr   netip.AddrPort `json:"addr,omitzero"`  // of a direct way
 	RTT    time.Duration  `json:"rtt,omitempty"`  // round trip
 	MTU    int            `json:"mtu,omitempty"`  // of IP packets on a direct way, as far as the mesh has use for it; 0: unknown
+	Loss   int            `json:"loss,omitempty"` // percent of the last pings
 	Why    Reason         `json:"why,omitempty"`  // it isn't direct
 	Home   bool           `json:"home,omitempty"` // the other node is a home of this one
 }
@@ -40,8 +43,13 @@ type Way struct {
 type Status struct {
 	Ways []Way `json:"ways,omitempty"` // of the pairs that are awake, the worst first
 	// Open is set if the homes see this node at its own address, and Hidden if one sees it behind a NAT.
-	Open   bool `json:"open,omitempty"`
-	Hidden bool `json:"hidden,omitempty"`
+	Open   bool  `json:"open,omitempty"`
+	Hidden bool  `json:"hidden,omitempty"`
+	Entry  Entry `json:"entry,omitempty"`
+	// OpenHome is set if unasked packets reach one of the homes.
+	OpenHome bool `json:"open_home,omitempty"`
+	// CalledAt are the public addresses at which other nodes have lately reached this one, if it is forwarded.
+	CalledAt []netip.Addr `json:"called_at,omitempty"`
 }
 
 // Status returns the state of the node's ways.
@@ -55,22 +63,22 @@ func (e *Engine) Status() (s Status) {
 		}
 	}
 	slices.SortFunc(s.Ways, func(a, b Way) int { return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Number, b.Number)) })
-	// IPv6 has no NATs, but its firewalls are just as closed.
-	has4 := slices.ContainsFunc(e.own, func(p netip.Prefix) bool { return p.Addr().Is4() })
-	for _, at := range e.sightings(now) {
-		if at.Addr().Is4() == has4 {
-			own := e.isOwn(at.Addr()) && at.Port() == e.self.Port
-			s.Open, s.Hidden = s.Open || own, s.Hidden || !own
+	s.Open, s.Hidden = e.exposure(now)
+	s.Entry = e.entry.verdict
+	s.OpenHome = slices.ContainsFunc(e.homes, func(p *pair) bool { return p.isHop() && p.traits&isOpen != 0 })
+	for at, last := range e.entry.called {
+		if now.Sub(last) < calledFor {
+			s.CalledAt = append(s.CalledAt, at)
 		}
 	}
-	s.Open = s.Open && !s.Hidden
+	slices.SortFunc(s.CalledAt, netip.Addr.Compare)
 	return s
 }
 
 func (e *Engine) describe(p *pair, now time.Time) Way {
 	out := Way{Number: int(p.number), Kind: None, Home: !p.homeSince.IsZero()}
 	if w := p.current; w.works() {
-		out.Kind, out.Addr, out.RTT = w.kind(), w.addr, w.rtt
+		out.Kind, out.Addr, out.RTT, out.Loss = w.kind(), w.addr, w.rtt, w.losses.percent()
 		if w.via != nil {
 			out.Via = int(w.via.number)
 		}
@@ -85,8 +93,12 @@ func (e *Engine) describe(p *pair, now time.Time) Way {
 		out.Why = Searching
 	case out.Kind == None && !p.node.Relay && len(e.homes) > 0 && !slices.ContainsFunc(e.homes, (*pair).isHop):
 		out.Why = NoRelay
+	case len(p.node.Endpoints) > 0 && !slices.ContainsFunc(p.node.Endpoints, e.hasVersionOf):
+		out.Why = NoSharedIP
 	case out.Kind == None:
 		out.Why = NoAnswer
+	case p.wary:
+		out.Why = LossyUDP
 	case own&lacksUDP != 0:
 		out.Why = NoUDPHere
 	case p.traits&lacksUDP != 0:
@@ -105,6 +117,10 @@ func (e *Engine) describe(p *pair, now time.Time) Way {
 		out.Why = NoAnswer
 	}
 	return out
+}
+
+func (e *Engine) hasVersionOf(a netip.AddrPort) bool {
+	return slices.ContainsFunc(e.own, func(p netip.Prefix) bool { return p.Addr().Is4() == a.Addr().Is4() })
 }
 
 // Shortcuts returns the addresses to which WireGuard can send by itself, by the numbers of their nodes.

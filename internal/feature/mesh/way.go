@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 )
@@ -11,6 +12,10 @@ const (
 	failTime   = 600 * time.Millisecond
 	// proof is how many pings in a row a way must have answered before it replaces one that works.
 	proof = 3
+	// lanTrip is longer than the least round trip of a LAN, also with Wi-Fi and between busy machines.
+	lanTrip = 20 * time.Millisecond
+	// worthGain is the least gain in the round trip that is worth a change.
+	worthGain = 10 * time.Millisecond
 	// fresh is how long an answer recommends a way that isn't in use.
 	fresh = 2 * time.Second
 	// forgetAfter is how long an unused way is remembered.
@@ -23,6 +28,7 @@ type wayKey struct {
 	addr netip.AddrPort
 	link Link
 	via  *pair
+	side bool // with addr: see Place.Side
 }
 
 // way is one possibility to reach a node.
@@ -30,15 +36,19 @@ type way struct {
 	wayKey
 	local netip.Addr // at which the other end reaches this node
 	lan   bool
-	tcp   bool // a relay has a link on one of its sides
-	wide  bool // the other end's longest packets fit
+	// detour: it passes another VPN, whose packets may take any way.
+	detour bool
+	tcp    bool // a relay has a link on one of its sides
+	wide   bool // the other end's longest packets fit
 	// filtered: the network passes notes, and drops what looks like WireGuard.
 	filtered bool
 	starved  time.Time // when the other end first said that it gets no data
 	size     sizer
 
 	rtt      time.Duration // smoothed
-	asked    time.Time     // the last ping
+	least    time.Duration // of all round trips
+	losses   losses
+	asked    time.Time // the last ping
 	answered time.Time
 	heard    time.Time // any note
 	waiting  bool      // the last ping has neither an answer nor timed out
@@ -106,6 +116,7 @@ func (w *way) answer(rtt time.Duration, now time.Time) {
 	} else {
 		w.rtt += (rtt - w.rtt) / 4
 	}
+	w.least = min(cmp.Or(w.least, w.rtt), max(rtt, time.Microsecond))
 	if now.Sub(w.answered) > fresh {
 		w.streak = 0
 	}
@@ -115,8 +126,16 @@ func (w *way) answer(rtt time.Duration, now time.Time) {
 
 // beats reports whether a way is worth a change from another.
 func (w *way) beats(o *way) bool {
-	if w.kind() != o.kind() {
+	switch {
+	case w.losses.bad() != o.losses.bad():
+		return o.losses.bad() && w.rtt < 2*o.rtt+lossDetour
+	case w.kind() != o.kind():
 		return w.kind() < o.kind()
+	case o.detour && !w.detour, o.side && !w.side:
+		return w.rtt < o.rtt+worthGain
 	}
-	return w.rtt+10*time.Millisecond < o.rtt*2/3
+	return w.rtt+worthGain < o.rtt*2/3
 }
+
+// straight reports whether only a LAN or another of the other end's addresses can be better than a way.
+func (w *way) straight() bool { return w.kind() <= Direct && !w.detour && !w.losses.bad() }

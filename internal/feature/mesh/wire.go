@@ -57,18 +57,22 @@ func readHeader(b []byte) (header, bool) {
 type noteFlags uint16
 
 const (
-	isAnswer  noteFlags = 1 << iota
-	isCall              // it has the sender's addresses
-	inUse               // the sender's packets take this way
-	isWide              // this way carries the sender's longest packets
-	isHome              // the receiver is one of the sender's homes
-	hasData             // the sender has just sent data, so it has a session
-	isStuck             // the sender's handshakes get no response
-	lacksUDP            // the sender reaches its homes only by TCP
-	newPorts            // the sender's NAT has a port for each destination
-	otherPort           // the sender's NAT has given it another port, maybe the same for all
-	gotData             // the sender has lately received data
-	noNAT               // the ping has come to the address that it was sent to
+	isAnswer    noteFlags = 1 << iota
+	isCall                // it has the sender's addresses
+	inUse                 // the sender's packets take this way
+	isWide                // this way carries the sender's longest packets
+	isHome                // the receiver is one of the sender's homes
+	hasData               // the sender has just sent data, so it has a session
+	isStuck               // the sender's handshakes get no response
+	lacksUDP              // the sender reaches its homes only by TCP
+	newPorts              // the sender's NAT has a port for each destination
+	otherPort             // the sender's NAT has given it another port, maybe the same for all
+	gotData               // the sender has lately received data
+	noNAT                 // the ping has come to the address that it was sent to
+	isOpen                // unasked packets reach the sender
+	isUnasked             // it comes from a port that the receiver has sent nothing to, and gets no answer
+	probing               // a ping asks for such a note; an answer says that one was sent
+	probeByLink           // that note should come on a new link
 )
 
 func (f noteFlags) when(set bool) noteFlags {

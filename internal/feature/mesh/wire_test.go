@@ -35,6 +35,8 @@ type mute struct{}
 
 func (mute) Send(Place, []byte, []byte)   {}
 func (mute) Knock(netip.AddrPort, []byte) {}
+func (mute) Probe(netip.AddrPort, []byte) {}
+func (mute) Source(netip.Addr) netip.Addr { return netip.Addr{} }
 func (mute) Greet(int)                    {}
 func (mute) Changed()                     {}
 func (mute) Dial(context.Context, netip.AddrPort) (Link, error) {

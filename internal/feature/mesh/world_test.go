@@ -16,8 +16,10 @@ import (
 )
 
 const (
-	port    = 2377
-	natLife = 30 * time.Second // of a flow without packets
+	port     = 2377
+	sidePort = 40000
+	vpnDelay = 8 * time.Millisecond
+	natLife  = 30 * time.Second // of a flow without packets
 )
 
 // world is a simulated Internet with sites behind NATs. It runs in virtual time.
@@ -38,18 +40,23 @@ type site struct {
 	random bool // a port for each flow
 	// careless: a packet from outside takes the port, as with Linux's NAT on a router without an input filter.
 	careless bool
-	noUDP    bool
-	noWG     bool // it drops what looks like WireGuard
-	apart    bool // its hosts don't reach each other
-	mtu      int
-	delay    time.Duration
-	loss     float64
-	flows    []*flow
+	// shut: without a NAT, a firewall passes only answers. shutUDP leaves TCP open.
+	shut, shutUDP bool
+	// stale: the NAT keeps its flows when it gets another address, and these go on with the former one.
+	stale bool
+	noUDP bool
+	noWG  bool // it drops what looks like WireGuard
+	apart bool // its hosts don't reach each other
+	mtu   int
+	delay time.Duration
+	loss  float64
+	flows []*flow
 }
 
 type flow struct {
 	inside, remote netip.AddrPort // inside is invalid if the flow ends at the router
 	port           uint16
+	dead           bool
 	used           time.Time
 }
 
@@ -59,7 +66,8 @@ type host struct {
 	key    Key
 	site   *site
 	addr   netip.Addr
-	engine *Engine // nil: off
+	vpn    netip.Addr // in a VPN whose packets take vpnDelay
+	engine *Engine    // nil: off
 	stop   func()
 
 	packets int               // that it has sent
@@ -110,10 +118,20 @@ func (w *world) home(s site) *host { s.nat = true; return w.add(s, 1)[0] }
 
 func (w *world) nodes() (out []Node) {
 	for _, h := range w.hosts {
-		out = append(out, Node{Number: h.number, Key: h.key.Public(), Relay: !h.site.nat,
-			Endpoints: []netip.AddrPort{netip.AddrPortFrom(h.addr, port)}})
+		n := Node{Number: h.number, Key: h.key.Public(), Relay: !h.site.nat && !h.site.shut}
+		for _, p := range h.prefixes() {
+			n.Endpoints = append(n.Endpoints, netip.AddrPortFrom(p.Addr(), port))
+		}
+		out = append(out, n)
 	}
 	return out
+}
+
+func (h *host) prefixes() []netip.Prefix {
+	if h.vpn.IsValid() {
+		return []netip.Prefix{netip.PrefixFrom(h.addr, 24), netip.PrefixFrom(h.vpn, 24)}
+	}
+	return []netip.Prefix{netip.PrefixFrom(h.addr, 24)}
 }
 
 // start starts all hosts, and lets them find their homes.
@@ -127,7 +145,8 @@ func (w *world) start() {
 
 func (h *host) on(nodes []Node) {
 	e := New(Self{Cluster: "c", Number: h.number, Key: h.key, Port: port}, MaxMTU, h)
-	e.SetAddrs([]netip.Prefix{netip.PrefixFrom(h.addr, 24)}, 1500)
+	e.SetAddrs(h.prefixes(), 1500)
+	e.SetTunnels([]netip.Addr{h.vpn})
 	e.SetNodes(nodes)
 	ctx, cancel := context.WithCancel(context.Background())
 	h.w.change(func() { h.engine, h.stop = e, cancel })
@@ -149,11 +168,23 @@ func (w *world) change(edit func()) {
 	edit()
 }
 
-func (w *world) readdress(s *site) { w.change(func() { s.public, s.flows = w.public(), nil }) }
+func (w *world) readdress(s *site) {
+	w.change(func() {
+		for _, f := range s.flows {
+			f.dead = true
+		}
+		if s.public = w.public(); !s.stale {
+			s.flows = nil
+		}
+	})
+}
+
+// tracks reports whether the site's router keeps flows.
+func (s *site) tracks() bool { return s.nat || s.shut || s.shutUDP }
 
 // leave returns the source that a packet has outside of its site.
 func (w *world) leave(s *site, from, to netip.AddrPort) netip.AddrPort {
-	if !s.nat {
+	if !s.tracks() {
 		return from
 	}
 	s.flows = slices.DeleteFunc(s.flows, func(f *flow) bool { return time.Since(f.used) > natLife })
@@ -170,17 +201,19 @@ func (w *world) leave(s *site, from, to netip.AddrPort) netip.AddrPort {
 		}
 		i, s.flows = len(s.flows), append(s.flows, f)
 	}
-	s.flows[i].used = time.Now()
+	if s.flows[i].used = time.Now(); s.flows[i].dead {
+		return netip.AddrPort{}
+	}
 	return netip.AddrPortFrom(s.public, s.flows[i].port)
 }
 
 // enter returns the address that a packet from outside is for.
 func (s *site) enter(from, to netip.AddrPort) netip.AddrPort {
-	if !s.nat {
+	if !s.tracks() {
 		return to
 	}
 	for _, f := range s.flows {
-		if f.port == to.Port() && f.remote == from && time.Since(f.used) <= natLife {
+		if f.port == to.Port() && f.remote == from && !f.dead && time.Since(f.used) <= natLife {
 			f.used = time.Now()
 			return f.inside
 		}
@@ -197,17 +230,22 @@ func (w *world) passes(s *site, packet []byte) bool {
 
 func (w *world) at(s *site, to netip.AddrPort) *host {
 	for _, h := range w.hosts {
-		if h.site == s && netip.AddrPortFrom(h.addr, port) == to {
+		if h.site == s && h.addr == to.Addr() && (to.Port() == port || to.Port() == sidePort) {
 			return h
 		}
 	}
 	return nil
 }
 
-func (h *host) send(to netip.AddrPort, packet []byte, far bool) {
-	w, s, from := h.w, h.site, netip.AddrPortFrom(h.addr, port)
+func (h *host) send(fromPort uint16, to netip.AddrPort, packet []byte, far bool) {
+	w, s, from := h.w, h.site, netip.AddrPortFrom(h.addr, fromPort)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if i := slices.IndexFunc(w.hosts, func(o *host) bool { return o.vpn == to.Addr() }); i >= 0 && h.vpn.IsValid() {
+		other := w.hosts[i]
+		time.AfterFunc(vpnDelay, func() { other.receive(packet, Place{Addr: netip.AddrPortFrom(h.vpn, fromPort), Local: to.Addr()}) })
+		return
+	}
 	if h.packets++; to.Addr().IsPrivate() {
 		if !s.nat {
 			w.Errorf("server %d sends to %s", h.number, to)
@@ -221,15 +259,15 @@ func (h *host) send(to netip.AddrPort, packet []byte, far bool) {
 	if h.engine == nil || !w.passes(s, packet) {
 		return
 	}
-	if from = w.leave(s, from, to); i < 0 || !far || !w.passes(w.sites[i], packet) {
+	if from = w.leave(s, from, to); i < 0 || !far || !from.IsValid() || !w.passes(w.sites[i], packet) {
 		return
 	}
 	there := w.sites[i]
 	time.AfterFunc(s.delay+there.delay, func() {
 		var other *host
-		w.change(func() { other = w.at(there, there.enter(from, to)) })
+		w.change(func() { to = there.enter(from, to); other = w.at(there, to) })
 		if other != nil {
-			other.receive(packet, Place{Addr: from, Local: other.addr})
+			other.receive(packet, Place{Addr: from, Local: other.addr, Side: to.Port() == sidePort})
 		}
 	})
 }
@@ -263,14 +301,24 @@ func (h *host) receive(packet []byte, from Place) {
 func (h *host) Send(to Place, head, body []byte) {
 	if l, ok := to.Link.(*wire); ok {
 		l.send(slices.Concat(head, body))
+	} else if to.Side {
+		h.send(sidePort, to.Addr, slices.Concat(head, body), true)
 	} else {
-		h.send(to.Addr, slices.Concat(head, body), true)
+		h.send(port, to.Addr, slices.Concat(head, body), true)
 	}
 }
 
-func (h *host) Knock(to netip.AddrPort, packet []byte) { h.send(to, packet, false) }
+func (h *host) Knock(to netip.AddrPort, packet []byte) { h.send(port, to, packet, false) }
+func (h *host) Probe(to netip.AddrPort, packet []byte) { h.send(sidePort+1, to, packet, true) }
 func (*host) Greet(int)                                {}
 func (*host) Changed()                                 {}
+
+func (h *host) Source(to netip.Addr) netip.Addr {
+	if netip.PrefixFrom(h.vpn, 24).Contains(to) {
+		return h.vpn
+	}
+	return h.addr
+}
 
 // wire is one end of a link. It falls silent when an end restarts or gets another address.
 type wire struct {
@@ -285,7 +333,7 @@ func (h *host) Dial(ctx context.Context, to netip.AddrPort) (Link, error) {
 	var l *wire
 	h.w.change(func() {
 		for _, o := range h.w.hosts {
-			if !o.site.nat && o.addr == to.Addr() && o.engine != nil {
+			if !o.site.nat && !o.site.shut && o.addr == to.Addr() && o.engine != nil {
 				l = &wire{host: h, engine: h.engine, public: h.site.public}
 				l.other = &wire{host: o, engine: o.engine, public: o.site.public, other: l}
 			}

@@ -52,7 +52,7 @@ func (b *Board) Hear(_ spec.Node, r *shoalv1.ReportRequest) {
 	for _, w := range r.GetWays()[:min(len(r.GetWays()), maxWays)] {
 		now.ways = append(now.ways, &shoalv1.Way{
 			Node: clip(w.GetNode()), Kind: clip(w.GetKind()), Via: clip(w.GetVia()), Addr: clip(w.GetAddr()),
-			RttUs: w.GetRttUs(), Mtu: w.GetMtu(), Why: clip(w.GetWhy()),
+			RttUs: w.GetRttUs(), Mtu: w.GetMtu(), Loss: w.GetLoss(), Why: clip(w.GetWhy()),
 		})
 	}
 	b.mu.Lock()

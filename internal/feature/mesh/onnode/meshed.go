@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/identity"
@@ -36,18 +37,20 @@ const (
 
 // Config is what a Node needs of the agent.
 type Config struct {
-	Launcher    mesh.Launcher // nil: the node can't take part in a mesh
-	Self        *identity.Keeper
-	Credentials *peer.Credentials
-	Assignment  func() *assignment.Assignment
-	Client      func() *http.Client  // calls managers
-	Managers    func() []string      // returns their control addresses, the likeliest first
-	Silence     func() time.Duration // since a manager last answered
-	Restart     func()               // starts the node's parts again, with another address
-	Evicted     func(reason string)
-	Present     func(context.Context, netip.AddrPort) bool // reports whether a machine responds
-	Changed     func()                                     // is called when the managers should get a report
-	Log         *slog.Logger
+	Launcher     mesh.Launcher // nil: the node can't take part in a mesh
+	Self         *identity.Keeper
+	Credentials  *peer.Credentials
+	Assignment   func() *assignment.Assignment
+	Client       func() *http.Client  // calls managers
+	Managers     func() []string      // returns their control addresses, the likeliest first
+	Silence      func() time.Duration // since a manager last answered
+	Restart      func()               // starts the node's parts again, with another address
+	Evicted      func(reason string)
+	Present      func(context.Context, netip.AddrPort) bool // reports whether a machine responds
+	Changed      func()                                     // is called when the managers should get a report
+	Advertise    string                                     // the agent's --advertise-addr
+	ServesRoutes func() bool
+	Log          *slog.Logger
 }
 
 // Node is a node's part in the mesh. In a cluster without the mesh it does nothing.
@@ -61,6 +64,7 @@ type Node struct {
 	givenOf *assignment.Assignment
 	leaving time.Time // until when removed nodes stay; zero: there are none
 	steady  int
+	set     mesh.Settings // that the process has
 
 	mu      sync.Mutex
 	process mesh.Process // nil: not connected
@@ -73,6 +77,7 @@ type Node struct {
 
 // New returns a Node. It starts nothing.
 func New(cfg Config) *Node {
+	cfg.Self.Update(func(id *identity.Identity) { id.Readvertise(cfg.Advertise) })
 	return &Node{cfg: cfg, wake: make(chan struct{}, 1), key: sync.OnceValues(func() (mesh.Key, error) { return keyOf(cfg.Credentials) })}
 }
 
@@ -118,7 +123,7 @@ func (n *Node) Offer() *spec.MeshNode {
 	if forwarded || slices.Contains(addrs, first) || len(addrs) == 0 && identity.OwnAddr(first) {
 		addrs = slices.Insert(slices.DeleteFunc(addrs, func(a netip.Addr) bool { return a == first }), 0, first)
 	}
-	out := &spec.MeshNode{Key: public[:], Relay: forwarded || id.Cluster.Mesh && !id.Outer.Hidden}
+	out := &spec.MeshNode{Key: public[:], Relay: (forwarded || id.Cluster.Mesh && !id.Outer.Hidden) && !id.Outer.Shut}
 	for _, a := range addrs {
 		if len(out.Endpoints) < spec.MaxMeshEndpoints && !n.floats(a) {
 			out.Endpoints = append(out.Endpoints, netip.AddrPortFrom(a, uint16(id.ControlPort)))
@@ -143,7 +148,7 @@ func (n *Node) Up() error {
 // Take tells the Node of a new assignment.
 func (n *Node) Take(a *assignment.Assignment) {
 	if a.Mesh {
-		n.cfg.Self.Update(func(id *identity.Identity) { id.Cluster.Mesh = true })
+		n.cfg.Self.Update(func(id *identity.Identity) { id.Cluster.Mesh, id.Cluster.MeshIsolation = true, a.MeshIsolation })
 		wake.Up(n.wake)
 	}
 }
@@ -162,7 +167,7 @@ func (n *Node) Run(ctx context.Context) {
 	wg.Go(func() { n.move(ctx) })
 	wg.Go(func() { n.search(ctx) })
 	for {
-		pause := lookEvery
+		pause := sleep.UntilBeat(lookEvery)
 		if err := n.sync(); err != nil {
 			n.cfg.Log.Error("the mesh doesn't work on this node; retrying", "error", err)
 			pause = retryAfter
@@ -221,6 +226,13 @@ func (n *Node) exchange() error {
 	if err != nil {
 		return err
 	}
+	if adjustable, ok := p.(mesh.Adjustable); ok && n.settings() != n.set {
+		set := n.settings()
+		if err := adjustable.Set(set); err != nil {
+			return fmt.Errorf("give the mesh's process its settings: %w", err)
+		}
+		n.set = set
+	}
 	if nodes, changed := n.wanted(); changed {
 		if err := p.SetNodes(nodes); err != nil {
 			return fmt.Errorf("tell the mesh's process of the nodes: %w", err)
@@ -238,7 +250,17 @@ func (n *Node) exchange() error {
 	} else if n.steady >= steadyLooks {
 		n.cfg.Self.Update(func(id *identity.Identity) { id.Outer.Hidden = report.Hidden })
 	}
+	// The last relay stays one, because a measurement can be wrong.
+	if report.Entry == mesh.Reached || report.Entry == mesh.Shut && report.OpenHome {
+		n.cfg.Self.Update(func(id *identity.Identity) { id.Outer.Shut = report.Entry == mesh.Shut })
+	}
 	return nil
+}
+
+func (n *Node) settings() mesh.Settings {
+	id := n.cfg.Self.Get()
+	return mesh.Settings{Forwarded: id.Outer.Forwarded || id.NATed, Isolated: id.Cluster.MeshIsolation == spec.IsolationOn,
+		Routes: n.cfg.ServesRoutes()}
 }
 
 func (n *Node) connect() (mesh.Process, error) {
@@ -256,7 +278,9 @@ func (n *Node) connect() (mesh.Process, error) {
 		return nil, fmt.Errorf("key for the mesh: %w", err)
 	}
 	id := n.cfg.Self.Get()
-	if p, err = n.cfg.Launcher.Open(mesh.Self{Cluster: id.Cluster.ID, Number: id.Number, Key: key, Port: uint16(id.ControlPort)}); err != nil {
+	self := mesh.Self{Cluster: id.Cluster.ID, Number: id.Number, Key: key, Port: uint16(id.ControlPort), Settings: n.settings()}
+	n.set = self.Settings
+	if p, err = n.cfg.Launcher.Open(self); err != nil {
 		return nil, err
 	}
 	n.given, n.givenOf = nil, nil

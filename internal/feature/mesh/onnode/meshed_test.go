@@ -96,7 +96,8 @@ func newNode(t *testing.T) (*Node, *fake) {
 		Launcher: f, Self: identity.NewKeeper(id, t.TempDir(), func(error) {}), Credentials: creds,
 		Assignment: func() (a *assignment.Assignment) { f.with(func() { a = f.a }); return a },
 		Client:     func() *http.Client { return nil }, Managers: func() []string { return nil },
-		Silence: func() time.Duration { return 0 }, Changed: func() {}, Log: slog.New(slog.DiscardHandler),
+		Silence: func() time.Duration { return 0 }, Changed: func() {}, ServesRoutes: func() bool { return false },
+		Log: slog.New(slog.DiscardHandler),
 	}), f
 }
 
@@ -137,6 +138,25 @@ func TestProcessFollowsTheNodes(t *testing.T) {
 			t.Error("a node behind a NAT stays a relay")
 		}
 	})
+}
+
+func TestRelayFollowsItsEntry(t *testing.T) {
+	n, f := newNode(t)
+	for _, c := range []struct {
+		status mesh.Status
+		relay  bool
+	}{
+		{mesh.Status{Open: true}, true},
+		{mesh.Status{Entry: mesh.Shut}, true}, // the last one
+		{mesh.Status{Open: true, Entry: mesh.Shut, OpenHome: true}, false},
+		{mesh.Status{Open: true, Entry: mesh.Shut}, false},
+		{mesh.Status{Open: true}, false},
+		{mesh.Status{Open: true, Entry: mesh.Reached}, true},
+	} {
+		if f.status = c.status; n.Up() != nil || n.Describe().Relay != c.relay {
+			t.Errorf("after %+v the node is %+v", c.status, n.Describe())
+		}
+	}
 }
 
 func TestTurns(t *testing.T) {

@@ -23,6 +23,9 @@ const (
 	listedWays   = 16
 )
 
+// badLoss is the percentage of lost pings that doctor warns of.
+const badLoss = 20
+
 var kinds = map[mesh.Kind]string{
 	mesh.LAN: waytext.LAN, mesh.Direct: waytext.Direct, mesh.TCP: waytext.TCP, mesh.Relayed: waytext.Relayed,
 	mesh.RelayedTCP: waytext.RelayedTCP, mesh.None: waytext.None,
@@ -49,6 +52,10 @@ func why(r mesh.Reason, here, there string) string {
 		return "they share a NAT without hairpin, and their LAN doesn't connect them"
 	case mesh.NoRelay:
 		return here + " reaches no relay"
+	case mesh.NoSharedIP:
+		return "one has only IPv4, and the other only IPv6"
+	case mesh.LossyUDP:
+		return "UDP between them loses too many packets"
 	}
 	return "no answer by UDP from " + there
 }
@@ -79,7 +86,7 @@ func (n *Node) ways(most int) (out []*shoalv1.Way) {
 			continue
 		}
 		way := &shoalv1.Way{Node: other.Name, Kind: kinds[w.Kind], RttUs: w.RTT.Microseconds(), Mtu: int32(w.MTU),
-			Why: why(w.Why, self, other.Name)}
+			Loss: int32(w.Loss), Why: why(w.Why, self, other.Name)}
 		if via := find(w.Via); via != nil {
 			way.Via = via.Name
 		}
@@ -164,6 +171,8 @@ func (n *Node) Check(_ context.Context, node *doctor.Node, r *doctor.Report) {
 			"'shoal cluster update --mesh' on a manager shows what the cluster waits for"))
 	default:
 		r.Add("mesh", doctor.OK(n.Text()))
+		r.Add("mesh", n.entryFindings()...)
+		r.Add("mesh", isolationFindings(node)...)
 	}
 	n.mu.Lock()
 	searching := slices.ContainsFunc(n.report.Ways, func(w mesh.Way) bool { return w.Kind == mesh.None && w.Why == mesh.Searching })
@@ -172,6 +181,9 @@ func (n *Node) Check(_ context.Context, node *doctor.Node, r *doctor.Report) {
 	for i, w := range n.ways(reportedWays) {
 		if w.GetKind() == waytext.None && !searching {
 			lost, names = append(lost, w.GetNode()+" ("+w.GetWhy()+")"), append(names, w.GetNode())
+		} else if w.GetLoss() >= badLoss {
+			r.Add("mesh", doctor.Warn("to "+w.GetNode()+": "+waytext.Long(w), fmt.Sprintf(
+				"check the lines of both nodes; if only UDP is lost, open %d/tcp on a relay, and they take that way", node.Self.ControlPort)))
 		} else if i < listedWays {
 			r.Add("mesh", doctor.OK("to "+w.GetNode()+": "+waytext.Long(w)))
 		}

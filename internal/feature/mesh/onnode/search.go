@@ -66,9 +66,9 @@ func sumOf(nodes []spec.Node) string { return strconv.FormatUint(state.NodesSum(
 // search asks for the list of nodes while no manager answers through the mesh. The node may have been off for so long that
 // the relays or the managers are others. Or it was removed, and no node takes its packets.
 func (n *Node) search(ctx context.Context) {
-	for pause := time.Second; sleep.For(ctx, pause); {
+	for pause := sleep.UntilBeat(time.Second); sleep.For(ctx, pause); {
 		id, r := n.cfg.Self.Get(), n.roster()
-		if pause = time.Second; n.cfg.Silence() < lostAfter && len(r.Nodes) > 0 {
+		if pause = sleep.UntilBeat(time.Second); n.cfg.Silence() < lostAfter && len(r.Nodes) > 0 {
 			continue
 		}
 		pause = searchPause + rand.N(time.Duration(len(r.Nodes)+1)*pausePerNode)
@@ -171,5 +171,6 @@ func (n *Node) Join(ctx context.Context, host string, answer *shoalv1.JoinNodeRe
 	}
 	_, port, _ := net.SplitHostPort(host)
 	return fmt.Errorf("this node doesn't reach a manager through the mesh: open ports %[1]s/udp and %[1]s/tcp at %[2]s, "+
-		"and let the nodes' firewalls accept what comes from device %[3]s", port, host, device)
+		"and let the nodes' firewalls accept what comes from device %[3]s. Its sources are in %[4]s, which lists of bogons drop",
+		port, host, device, spec.MeshPrefix)
 }

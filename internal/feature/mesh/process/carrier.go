@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/internal/feature/mesh/udp"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -41,33 +42,37 @@ type carrier struct {
 	self    mesh.Self
 	public  mesh.Key
 	engine  *mesh.Engine
-	sockets [2]*udp.Socket // IPv4, and IPv6 or nil
+	sockets [2]*udp.Socket        // IPv4, and IPv6 or nil
+	sides   [2]func() *udp.Socket // the same for the second port; each opens its socket at its first call
 	links   *links
 	tunnel  tunnel
 
 	mu    sync.Mutex
 	host  *host
 	nodes []mesh.Node
+	set   mesh.Settings
 	addrs []netip.Addr
 	fault error // of the kernel's objects
 	stale error // why WireGuard lacks nodes
 }
 
 // start sets up the mesh. fail is called if it can't go on.
-func start(ctx context.Context, self mesh.Self, s Settings, fail func(error)) (*carrier, error) {
-	c := &carrier{self: self, public: self.Key.Public(), host: &host{instance: s.Instance, self: self}}
+func start(ctx context.Context, self mesh.Self, set mesh.Settings, s Settings, fail func(error)) (*carrier, error) {
+	c := &carrier{self: self, set: set, public: self.Key.Public(), host: &host{instance: s.Instance, self: self}}
 	c.links = newLinks(c)
 	inKernel, mtu, err := c.host.prepare(s.WireGuard)
 	if err != nil {
 		return nil, err
 	}
 	c.engine = mesh.New(self, mtu, c)
+	c.engine.SetForwarded(set.Forwarded)
 	if c.sockets[0], err = udp.Listen(self.Port, false, !inKernel); errors.Is(err, unix.EADDRINUSE) {
 		return nil, fmt.Errorf("UDP port %d is in use by another program: stop it, or start the agent with another --control-port", self.Port)
 	} else if err != nil {
 		return nil, err
 	}
 	c.sockets[1], _ = udp.Listen(self.Port, true, !inKernel) // a machine may have no IPv6
+	c.sides = [2]func() *udp.Socket{c.side(false), c.side(true)}
 	if inKernel {
 		c.tunnel, err = openKernel(c)
 	} else {
@@ -82,7 +87,7 @@ func start(ctx context.Context, self mesh.Self, s Settings, fail func(error)) (*
 	go c.engine.Run(ctx)
 	go func() { fail(c.tunnel.run(ctx)) }()
 	go func() {
-		for sleep.For(ctx, repairEvery) {
+		for sleep.Beat(ctx, repairEvery) {
 			if err := c.repair(); errors.Is(err, errDeviceGone) {
 				fail(err)
 			}
@@ -97,6 +102,7 @@ func (c *carrier) repair() error {
 	defer c.mu.Unlock()
 	if m, err := c.host.machine(); err == nil { // else the last ones stay
 		c.addrs = m.stable
+		c.engine.SetTunnels(m.inVPNs)
 		c.engine.SetAddrs(m.all, m.uplink)
 	}
 	if c.stale != nil {
@@ -106,7 +112,7 @@ func (c *carrier) repair() error {
 	for _, n := range c.nodes {
 		former = append(former, n.Former...)
 	}
-	c.fault = c.host.keep(c.engine.MTU(), c.tunnel.port(), former)
+	c.fault = c.host.keep(c.engine.MTU(), tableOf{c.self, c.set, c.tunnel.port()}, former)
 	return c.fault
 }
 
@@ -122,6 +128,14 @@ func (c *carrier) setNodes(nodes []mesh.Node) {
 	}
 }
 
+func (c *carrier) setSettings(s mesh.Settings) {
+	c.engine.SetForwarded(s.Forwarded)
+	c.mu.Lock()
+	c.set = s
+	c.mu.Unlock()
+	_ = c.repair() // the report has its error
+}
+
 func (c *carrier) report() mesh.Report {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -135,7 +149,7 @@ func (c *carrier) report() mesh.Report {
 
 // allowed returns the addresses that a node may send from, and that lead to it.
 func allowed(n mesh.Node) []netip.Addr {
-	return append([]netip.Addr{spec.MeshAddr(n.Number)}, n.Former...)
+	return append([]netip.Addr{spec.MeshAddr(n.Number), reserved.MeshTasksOf(n.Number)}, n.Former...)
 }
 
 // socketFor returns nil if no socket can send to an address.
@@ -161,7 +175,12 @@ func (c *carrier) Send(to mesh.Place, head, body []byte) {
 		l.send(head, body)
 		return
 	}
-	c.sendUDP(udp.Flow{Remote: to.Addr, Local: to.Local}, slices.Concat(head, body), len(head)+len(body))
+	flow, packet := udp.Flow{Remote: to.Addr, Local: to.Local}, slices.Concat(head, body)
+	if to.Side {
+		c.sendFromSide(flow, packet)
+	} else {
+		c.sendUDP(flow, packet, len(packet))
+	}
 }
 
 // Knock implements mesh.Machine.
@@ -195,7 +214,7 @@ type batch struct {
 func (c *carrier) newBatch() *batch { return &batch{c: c} }
 
 func (b *batch) Send(to mesh.Place, head, body []byte) {
-	if to.Link != nil {
+	if to.Link != nil || to.Side {
 		b.c.Send(to, head, body)
 		return
 	}

@@ -27,10 +27,11 @@ type host struct {
 	instance string
 	self     mesh.Self
 
-	index      int    // of the device, once it is kept
-	generation uint32 // of nftables, when the table was last found right
-	kernelPort uint16 // in that table
-	noFormer   bool   // the routes to former addresses are known to be gone
+	index      int     // of the device, once it is kept
+	generation uint32  // of nftables, when the table was last found right
+	table      tableOf // what that table was made of
+	routed     bool    // the route was put since the device came up
+	noFormer   bool    // the routes to former addresses are known to be gone
 }
 
 func alias(instance string) string { return "shoal " + instance + " mesh" }
@@ -104,8 +105,8 @@ func (h *host) device() (netlink.Link, error) {
 }
 
 // keep restores what is missing. The table and the last route come first, so that nothing leaves by another way.
-func (h *host) keep(mtu int, kernelPort uint16, former []netip.Addr) error {
-	errs := []error{h.keepTable(kernelPort)}
+func (h *host) keep(mtu int, table tableOf, former []netip.Addr) error {
+	errs := []error{h.keepTable(table)}
 	if routes, err := netlink.RouteGet(nobody); err != nil || len(routes) == 0 || routes[0].LinkIndex != h.index || h.index == 0 {
 		errs = append(errs, netlink.RouteReplace(lastRoute()))
 	}
@@ -121,7 +122,7 @@ func (h *host) keep(mtu int, kernelPort uint16, former []netip.Addr) error {
 		errs = append(errs, netlink.LinkSetMTU(l, mtu))
 	}
 	if attrs.Flags&net.FlagUp == 0 {
-		errs = append(errs, h.raise())
+		errs, h.routed = append(errs, h.raise()), false
 	}
 	errs = append(errs, h.keepAddr(l), h.keepFormer(former))
 	if err := errors.Join(errs...); err != nil {
@@ -154,9 +155,11 @@ func (h *host) keepAddr(l netlink.Link) error {
 	if !has || len(errs) > 0 {
 		errs = append(errs, netlink.AddrReplace(l, &netlink.Addr{IPNet: ipNet(own), Broadcast: net.IPv4zero}))
 	}
-	if routes, err := netlink.RouteGet(nobody); err != nil || len(routes) == 0 || routes[0].LinkIndex != h.index {
-		errs = append(errs, netlink.RouteReplace(&netlink.Route{Dst: ipNet(spec.MeshPrefix), LinkIndex: h.index,
-			Src: own.Addr().AsSlice(), Scope: netlink.SCOPE_LINK, Protocol: reserved.ProtoMesh}))
+	// The kernel asks the table local before any rule, such as those by which another VPN takes all traffic.
+	if routes, err := netlink.RouteGet(nobody); err != nil || len(routes) == 0 || routes[0].LinkIndex != h.index || !h.routed || !has {
+		err = netlink.RouteReplace(&netlink.Route{Dst: ipNet(spec.MeshPrefix), LinkIndex: h.index, Table: unix.RT_TABLE_LOCAL,
+			Src: own.Addr().AsSlice(), Scope: netlink.SCOPE_LINK, Protocol: reserved.ProtoMesh})
+		errs, h.routed = append(errs, err), err == nil
 	}
 	return errors.Join(errs...)
 }
@@ -204,12 +207,12 @@ func unless(harmless func(error) bool, err error) error {
 	return err
 }
 
-func (h *host) keepTable(kernelPort uint16) error {
+func (h *host) keepTable(table tableOf) error {
 	generation, err := nft.Generation()
-	if err == nil && generation == h.generation && kernelPort == h.kernelPort {
+	if err == nil && generation == h.generation && table == h.table {
 		return nil
 	}
-	want := rules(h.instance, h.self.Port, kernelPort)
+	want := table.rules(h.instance)
 	have, err := nft.Read(want.Family, want.Name)
 	if err != nil {
 		return err
@@ -217,14 +220,14 @@ func (h *host) keepTable(kernelPort uint16) error {
 	if want.Fault(have) != "" {
 		return want.Write()
 	}
-	h.generation, h.kernelPort = generation, kernelPort
+	h.generation, h.table = generation, table
 	return nil
 }
 
 // cleanHost removes the objects of an instance. A node that never was in a mesh has neither device nor table.
 func cleanHost(instance string) error {
 	l, err := ownDevice(instance)
-	table := rules(instance, 0, 0)
+	table := tableOf{}.rules(instance)
 	has, tableErr := nft.HasTable(table.Family, table.Name)
 	if err = errors.Join(unless(func(err error) bool { return errors.Is(err, errForeign) }, err), tableErr); l == nil && !has {
 		return err

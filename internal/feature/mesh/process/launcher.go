@@ -39,10 +39,12 @@ type identity struct {
 	Binary string `json:"binary"`
 }
 
-// request is a message of the agent. One with neither Self nor Nodes nor a file asks for the report.
+// request is a message of the agent. One with none of these fields and without a file asks for the report.
 type request struct {
 	Self     *mesh.Self `json:"self,omitempty"`
 	Identity string     `json:"identity,omitempty"` // with Self
+
+	Settings *mesh.Settings `json:"settings,omitempty"` // also with Self
 
 	Nodes *[]mesh.Node `json:"nodes,omitempty"`
 	More  bool         `json:"more,omitempty"` // the next request continues the list
@@ -99,7 +101,7 @@ func (l Launcher) connect(socket string, self mesh.Self) (*client, error) {
 		return nil, err
 	}
 	c := &client{conn: conn}
-	if _, err := c.call(request{Self: &self, Identity: l.identity}); err != nil {
+	if _, err := c.call(request{Self: &self, Identity: l.identity, Settings: &self.Settings}); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	return c, nil
@@ -143,6 +145,13 @@ func (c *client) SetNodes(nodes []mesh.Node) error {
 		}
 	}
 	_, err := c.call(request{Nodes: &[]mesh.Node{}})
+	return err
+}
+
+var _ mesh.Adjustable = (*client)(nil)
+
+func (c *client) Set(s mesh.Settings) error {
+	_, err := c.call(request{Settings: &s})
 	return err
 }
 

@@ -20,12 +20,13 @@ import (
 
 const (
 	// linkQueue is how many bytes wait for a link before its packets are dropped, and linkUnsent how many of them wait in
-	// the kernel. Longer queues would only add delay.
+	// the kernel. On a slow line its backlog is the lower bound.
 	linkQueue  = 512 << 10
 	linkUnsent = 128 << 10
 	// strangerLife is how long a link may take to show that a node is at its other end.
 	strangerLife = 5 * time.Second
 	maxStrangers = 256
+	lengthSize   = 2 // bytes before each packet
 	// linkSilence is how long a node's link may be silent. A node closes those that it doesn't need sooner.
 	linkSilence = time.Minute
 )
@@ -44,8 +45,9 @@ type link struct {
 	known atomic.Bool
 	ready chan struct{} // size 1
 
-	mu    sync.Mutex
-	queue []byte
+	mu      sync.Mutex
+	queue   []byte
+	backlog backlog
 }
 
 func (ls *links) dial(ctx context.Context, to netip.AddrPort) (mesh.Link, error) {
@@ -99,7 +101,6 @@ func (ls *links) serve(l *link, skip int) {
 }
 
 func (ls *links) read(l *link, skip int) error {
-	const lengthSize = 2
 	r, out := bufio.NewReaderSize(l.conn, 1<<16), ls.c.newBatch()
 	// peek waits for more bytes only after it has sent what is in the batch.
 	peek := func(n int) ([]byte, error) {
@@ -141,8 +142,8 @@ func (l *link) hasSent() bool {
 
 func (l *link) send(head, body []byte) {
 	l.mu.Lock()
-	// Short packets get through a full queue: they are pings and acknowledgments.
-	if size := len(head) + len(body); len(l.queue) < linkQueue || size < 256 && len(l.queue) < 2*linkQueue {
+	size := len(head) + len(body)
+	if (len(l.queue) < linkQueue || size < shortPacket && len(l.queue) < 2*linkQueue) && l.backlog.admit(lengthSize+size, l.progress) {
 		l.queue = append(append(binary.BigEndian.AppendUint16(l.queue, uint16(size)), head...), body...)
 	}
 	l.mu.Unlock()
@@ -150,6 +151,18 @@ func (l *link) send(head, body []byte) {
 	case l.ready <- struct{}{}:
 	default:
 	}
+}
+
+func (l *link) progress() (p progress, _ time.Time, ok bool) {
+	if raw, err := l.conn.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+				// The least round trip is the line's own. The kernel has the highest number until it has measured one.
+				p, ok = progress{info.Bytes_acked, min(time.Duration(info.Min_rtt)*time.Microsecond, time.Second)}, true
+			}
+		})
+	}
+	return p, time.Now(), ok
 }
 
 func (l *link) write(done <-chan struct{}) {

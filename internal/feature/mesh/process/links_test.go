@@ -115,8 +115,8 @@ func TestAFullQueueTakesOnlyShortPackets(t *testing.T) {
 	for _, x := range []struct {
 		queued, size int
 		want         bool
-	}{{linkQueue - 1, 1400, true}, {linkQueue, 256, false}, {linkQueue, 255, true}, {2*linkQueue - 1, 255, true}, {2 * linkQueue, 40, false}} {
-		l := &link{ready: make(chan struct{}, 1), queue: make([]byte, x.queued)}
+	}{{linkQueue - 1, 1400, true}, {linkQueue, shortPacket, false}, {linkQueue, shortPacket - 1, true}, {2*linkQueue - 1, 255, true}, {2 * linkQueue, 40, false}} {
+		l := &link{ready: make(chan struct{}, 1), queue: make([]byte, x.queued), backlog: backlog{limit: backlogFirst}}
 		packet := bytes.Repeat([]byte{7}, x.size)
 		l.send(packet[:8], packet[8:])
 		var want []byte

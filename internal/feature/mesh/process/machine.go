@@ -17,12 +17,17 @@ import (
 // innerDevices begin the names of devices that lead only to containers or guests of this machine.
 var innerDevices = []string{"docker", "br-", "cni", "podman", "virbr", "lxdbr", "lxcbr"}
 
+// tunnelKinds are the types of devices whose packets travel inside of others.
+var tunnelKinds = []string{"wireguard", "tuntap", "ovpn", "ovpn-dco", "xfrm", "vti", "vti6", "ipip", "sit", "ip6tnl", "gre", "gretap",
+	"ip6gre", "vxlan", "geneve"}
+
 // elsewhere is an address for documentation (RFC 5737). Looking it up finds the default route, and sends nothing.
 var elsewhere = net.IPv4(192, 0, 2, 1)
 
 // machine is how the node is connected.
 type machine struct {
 	all    []netip.Prefix
+	inVPNs []netip.Addr
 	stable []netip.Addr // worth announcing, the default route's first
 	uplink int          // MTU of the default route; 0: there is none
 }
@@ -38,7 +43,7 @@ func (h *host) machine() (m machine, _ error) {
 		first, _ = netip.AddrFromSlice(routes[0].Src)
 		exit, m.uplink = routes[0].LinkIndex, routes[0].MTU
 	}
-	devices := map[int]*netlink.LinkAttrs{}
+	devices := map[int]netlink.Link{}
 	for _, a := range addrs {
 		if !a.Addr().IsGlobalUnicast() || spec.InMesh(a.Addr()) || a.Flags&unix.IFA_F_TENTATIVE != 0 {
 			continue
@@ -48,15 +53,17 @@ func (h *host) machine() (m machine, _ error) {
 			if err != nil {
 				continue // it has just gone
 			}
-			devices[a.Dev] = l.Attrs()
+			devices[a.Dev] = l
 		}
-		dev := devices[a.Dev]
+		dev := devices[a.Dev].Attrs()
 		if a.Dev == exit {
 			m.uplink = cmp.Or(m.uplink, dev.MTU)
 		} else if isInner(dev.Name) || dev.Flags&net.FlagUp == 0 {
 			continue
 		}
-		m.all = append(m.all, a.Prefix)
+		if m.all = append(m.all, a.Prefix); slices.Contains(tunnelKinds, devices[a.Dev].Type()) {
+			m.inVPNs = append(m.inVPNs, a.Addr())
+		}
 		if a.Addr() == first.Unmap() {
 			m.stable = slices.Insert(m.stable, 0, a.Addr())
 		} else if a.Addr().Is4() || a.Flags&(unix.IFA_F_TEMPORARY|unix.IFA_F_DEPRECATED) == 0 {

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -78,9 +79,11 @@ func (s *server) serve(ctx context.Context, conn *net.UnixConn) {
 		case err != nil:
 			return
 		case req.Self != nil:
-			c, err = s.begin(ctx, *req.Self, req.Identity)
+			c, err = s.begin(ctx, *req.Self, *cmp.Or(req.Settings, &mesh.Settings{}), req.Identity)
 		case c == nil:
 			return
+		case req.Settings != nil:
+			c.setSettings(*req.Settings)
 		case req.Nodes != nil:
 			if nodes = append(nodes, *req.Nodes...); !req.More {
 				c.setNodes(nodes)
@@ -104,14 +107,16 @@ func (s *server) serve(ctx context.Context, conn *net.UnixConn) {
 }
 
 // begin starts the mesh, or checks that it runs for the same node.
-func (s *server) begin(ctx context.Context, self mesh.Self, identity string) (_ *carrier, err error) {
+func (s *server) begin(ctx context.Context, self mesh.Self, set mesh.Settings, identity string) (_ *carrier, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if identity != s.identity || s.carrier != nil && s.carrier.self != self {
 		return nil, errors.New("the process is of another version or another node")
 	}
 	if s.carrier == nil {
-		s.carrier, err = start(ctx, self, s.settings, s.fail)
+		s.carrier, err = start(ctx, self, set, s.settings, s.fail)
+	} else {
+		s.carrier.setSettings(set)
 	}
 	return s.carrier, err
 }

@@ -35,10 +35,14 @@ func Short(w *shoalv1.Way) string {
 		kind = "relay " + w.GetVia() + " by TCP"
 	}
 	ms := float64(w.GetRttUs()) / 1000
+	text := fmt.Sprintf("%s, %.0f ms", kind, ms)
 	if ms < 10 {
-		return fmt.Sprintf("%s, %.1f ms", kind, ms)
+		text = fmt.Sprintf("%s, %.1f ms", kind, ms)
 	}
-	return fmt.Sprintf("%s, %.0f ms", kind, ms)
+	if w.GetLoss() > 0 {
+		text += fmt.Sprintf(", %d %% loss", w.GetLoss())
+	}
+	return text
 }
 
 // Long describes a way, and why it isn't direct.
