@@ -133,7 +133,7 @@ func (in inputs) met() bool {
 //
 // A network is present on this node from the moment that a task on it is assigned here until
 // the last such task's namespace is gone. It is also present while it has a published port,
-// because every node answers on these.
+// because every node answers on these, and while this node connects to backends for others.
 func compose(in inputs) *spec.View {
 	v := &spec.View{
 		Self:     in.self,
@@ -168,6 +168,11 @@ func compose(in inputs) *spec.View {
 						present[n.ID] = true
 					}
 				}
+			}
+		}
+		for _, s := range in.assigned.AllServices().With(spec.Backed) {
+			for i := 0; i < len(s.Spec.Networks) && slices.Contains(s.Outside.Nodes, in.self); i++ {
+				present[s.Spec.Networks[i].Network] = true
 			}
 		}
 		k.take(in, present)

@@ -354,7 +354,7 @@ func (d *Dataplane) readsMulticast(c overlay.Change) bool {
 
 func (d *Dataplane) readsWires(c overlay.Change) bool {
 	return d.readsAll(c) || !d.readsVIPs(c) && !d.readsPorts(c) && !d.readsPolicy(c) && !d.readsSlots(c) && !d.readsMulticast(c) &&
-		!d.readsBackends(c)
+		!d.readsBackends(c) && c.Table != reserved.HostTable(d.cfg.Instance, reserved.TablePlain)
 }
 
 // compose composes a View and passes it to DNS and the planes. It returns the virtual IPs that

@@ -42,13 +42,12 @@ func (k *outside) add(v *spec.View, checks Checks) {
 	var list []spec.Endpoint
 	for _, s := range v.AllServices().With(spec.Backed) {
 		for _, server := range s.Outside.Servers {
-			verdict, checked := checks.Verdict(server.At())
-			if verdict.Lost {
+			node, up := wayTo(v, s, server, checks)
+			if node == "" {
 				continue // as with a replica on a dead node, its connections are reset
 			}
-			up := verdict.Up || !checked && server.Health == spec.BackendUp
 			for _, on := range backends.StandIns(v, server) {
-				e := server.Endpoint(s, on, v.Self)
+				e := server.Endpoint(s, on, node)
 				if e.State = spec.EndpointDraining; up && server.Leaving == "" {
 					e.State = spec.EndpointActive
 				} else if up && server.Leaving == spec.BackendReplaced {
@@ -77,6 +76,28 @@ func (k *outside) add(v *spec.View, checks Checks) {
 	k.heard, k.own, k.merged = heard, own, k.merged.Edit(put, remove)
 	if v.Roster = k.merged; len(v.Endpoints) > 0 {
 		v.Endpoints = v.Roster.Copies()
+	}
+}
+
+// wayTo returns the node that connects to a server for this one, and whether the server takes new connections. It returns no
+// node if the server is lost.
+func wayTo(v *spec.View, s *spec.Service, server spec.OutsideServer, checks Checks) (node string, up bool) {
+	if !backends.Connects(s, v.Self) {
+		for _, id := range slices.Concat(server.Via, s.Outside.Nodes) {
+			if p, ok := v.Peer(id); ok && p.Routed() && p.Liveness != spec.PeerDead && !p.Dark {
+				return id, slices.Contains(server.Via, id)
+			}
+		}
+		return "", false
+	}
+	at, every := backends.CheckOf(&s.Spec, server)
+	switch verdict, checked := checks.Verdict(at); {
+	case every == 0:
+		return v.Self, true
+	case verdict.Lost:
+		return "", false
+	default:
+		return v.Self, verdict.Up || !checked && server.Health == spec.BackendUp
 	}
 }
 

@@ -84,13 +84,23 @@ type flags struct {
 	plain  bool // without EDNS0
 	do, cd bool
 	typed  bool   // for the name as it was typed
+	large  bool   // the answer by UDP may be of any size
 	gone   func() // called when it is on its way
 }
+
+// usualAnswer is the size in bytes that a first answer by UDP has room for. Some resolvers ignore the size that they are told.
+const usualAnswer = 4096
+
+var errLarge = errors.New("the answer is too large")
 
 // exchangeWith is exchange in one way. A resolver that changes the case of names is
 // asked again for the name as it was typed, and from then on at once.
 func (f *forwarder) exchangeWith(ctx context.Context, k serverKey, q mdns.Question, fl flags) (*mdns.Msg, error) {
 	m, err := f.exchangeBy(ctx, "udp", k, q, fl)
+	if errors.Is(err, errLarge) {
+		fl.large = true
+		m, err = f.exchangeBy(ctx, "udp", k, q, fl)
+	}
 	if errors.Is(err, errCase) && !fl.typed {
 		fl.typed = true
 		if m, err = f.exchangeBy(ctx, "udp", k, q, fl); err == nil {
@@ -156,7 +166,10 @@ func (f *forwarder) exchangeBy(ctx context.Context, network string, k serverKey,
 	if fl.gone != nil {
 		fl.gone()
 	}
-	buf := make([]byte, 4096)
+	buf := make([]byte, usualAnswer)
+	if fl.large {
+		buf = make([]byte, mdns.MaxMsgSize+1)
+	}
 	for forged := 0; ; {
 		n, err := readMessage(c, network, &buf)
 		if err != nil {
@@ -164,6 +177,9 @@ func (f *forwarder) exchangeBy(ctx context.Context, network string, k serverKey,
 				return nil, ctx.Err()
 			}
 			return nil, err
+		}
+		if network == "udp" && n == len(buf) {
+			return nil, errLarge
 		}
 		m := new(mdns.Msg)
 		err = m.Unpack(buf[:n])

@@ -510,6 +510,20 @@ func TestTruncatedIsAskedByTCP(t *testing.T) {
 	}
 }
 
+func TestALargeAnswerByUDP(t *testing.T) {
+	u := upstream(t, func(w mdns.ResponseWriter, r *mdns.Msg) {
+		m := new(mdns.Msg).SetReply(r)
+		for i := range 250 { // 6 KB, whatever the question allows
+			m.Answer = append(m.Answer, &mdns.A{Hdr: header(r.Question[0].Name, mdns.TypeA), A: net.IPv4(192, 0, 2, byte(i))})
+		}
+		_ = w.WriteMsg(m)
+	})
+	_, addr := serving(t, by(u), both)
+	if r := ask(t, addr, "tcp", "big.example", mdns.TypeA); len(r.Answer) != 250 {
+		t.Errorf("%d answers", len(r.Answer))
+	}
+}
+
 // TestThousandsAtOnce: questions for one name are one question, those for many
 // are in parallel.
 func TestThousandsAtOnce(t *testing.T) {

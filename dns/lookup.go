@@ -313,16 +313,17 @@ func (z *Zone) fqdn(t target) string {
 // reverse answers for a name of in-addr.arpa or ip6.arpa (RFC 1035 section 3.5,
 // RFC 3596 section 2.5). ours tells that it is of a network of this node, and
 // not to be asked elsewhere; owner, with its last dot, is "" where the address
-// is nobody's.
+// is nobody's. Of a LAN, only the addresses of tasks are ours.
 func (z *Zone) reverse(a *Asker, name string) (owner string, ours bool) {
 	p, ok := parseReverse(name)
 	if !ok {
 		return "", false
 	}
 	for _, n := range z.networks {
-		ours = ours || slices.ContainsFunc(n.subnets, func(s netip.Prefix) bool { return p.Bits() >= s.Bits() && s.Contains(p.Addr()) })
+		ours = ours || !n.lan &&
+			slices.ContainsFunc(n.subnets, func(s netip.Prefix) bool { return p.Bits() >= s.Bits() && s.Contains(p.Addr()) })
 	}
-	if !ours || !p.IsSingleIP() {
+	if !p.IsSingleIP() {
 		return "", ours
 	}
 	for _, id := range a.Networks {
@@ -330,7 +331,7 @@ func (z *Zone) reverse(a *Asker, name string) (owner string, ours bool) {
 		if n == nil {
 			continue
 		}
-		if slices.Contains(n.gateways, p.Addr()) {
+		if !n.lan && slices.Contains(n.gateways, p.Addr()) {
 			return z.fqdn(target{name: gatewayName, network: id}), true
 		}
 		if c, ok := z.addrs.get(addrKey{id, p.Addr()}); ok {
@@ -344,7 +345,7 @@ func (z *Zone) reverse(a *Asker, name string) (owner string, ours bool) {
 			return z.fqdn(t), true
 		}
 	}
-	return "", true
+	return "", ours
 }
 
 // parseReverse returns the prefix that a name of the reverse tree stands for:

@@ -37,6 +37,7 @@ type network struct {
 	name     string // lower case
 	gateways []netip.Addr
 	subnets  []netip.Prefix
+	lan      bool // its other addresses have their names elsewhere
 }
 
 // unit is a service on one network with its endpoints there, or a task without
@@ -45,7 +46,7 @@ type unit struct {
 	key     unitKey
 	name    string // of the service, lower case; "" where it is unknown
 	vips    []netip.Addr
-	answers []netip.Addr   // vips, without those of IPv6 if the replicas have it switched off
+	answers []netip.Addr   // vips, without those of an IP version that no replica or backend has
 	aliases []string       // lower case
 	scope   spec.NameScope // it outlasts the service, whose tasks still ask while they end
 	eps     []*endpoint
@@ -96,7 +97,7 @@ func NewZone(v *spec.View, o ZoneOptions) *Zone { return emptyZone.Update(v, o) 
 func (z *Zone) Update(v *spec.View, o ZoneOptions) *Zone {
 	out := &Zone{networks: make(map[string]*network, len(v.Networks)), nodes: z.nodeNames(o.Nodes, v.Peers), listed: o.Nodes, services: v.AllServices(), endpoints: v.AllEndpoints()}
 	for _, n := range v.WithLANs() {
-		out.networks[n.ID] = &network{name: lower(n.Name), gateways: n.Gateways, subnets: n.Subnets}
+		out.networks[n.ID] = &network{name: lower(n.Name), gateways: n.Gateways, subnets: n.Subnets, lan: n.OnLAN()}
 	}
 	for _, p := range v.Peers {
 		if p.Liveness == spec.PeerSuspect {
@@ -226,9 +227,11 @@ func (c *unitChange) apply(k unitKey, old *unit) *unit {
 		return nil
 	}
 	u.answers = u.vips
-	if len(u.eps) > 0 && slices.ContainsFunc(u.vips, netip.Addr.Is6) &&
-		!slices.ContainsFunc(u.eps, func(e *endpoint) bool { return slices.ContainsFunc(e.addrs, netip.Addr.Is6) }) {
-		u.answers = slices.DeleteFunc(slices.Clone(u.vips), netip.Addr.Is6)
+	for _, is := range []func(netip.Addr) bool{netip.Addr.Is6, netip.Addr.Is4} {
+		if len(u.eps) > 0 && slices.ContainsFunc(u.answers, is) &&
+			!slices.ContainsFunc(u.eps, func(e *endpoint) bool { return slices.ContainsFunc(e.addrs, is) }) {
+			u.answers = slices.DeleteFunc(slices.Clone(u.answers), is)
+		}
 	}
 	return u
 }

@@ -197,6 +197,32 @@ func TestReverse(t *testing.T) {
 	}
 }
 
+func TestReverseOnALAN(t *testing.T) {
+	v := sample()
+	v.LANs, v.Networks = v.Networks[:1], v.Networks[1:]
+	v.LANs[0].Driver = spec.DriverMacvlan
+	z := NewZone(v, ZoneOptions{})
+	for name, want := range map[string]string{
+		"17.1.0.10.in-addr.arpa": "c1.app.shoal. true",
+		"77.1.0.10.in-addr.arpa": " false",
+		"1.1.0.10.in-addr.arpa":  " false", // the router
+		"1.0.10.in-addr.arpa":    " false",
+	} {
+		if owner, ours := z.reverse(both, name); fmt.Sprint(owner, " ", ours) != want {
+			t.Errorf("%s: %q, %t, want %q", name, owner, ours, want)
+		}
+	}
+}
+
+func TestNoIPv4ForBackendsWithoutIt(t *testing.T) {
+	v := sample()
+	v.Services[0].VIPs[0].Addrs = append(v.Services[0].VIPs[0].Addrs, ip("fd00::100"))
+	v.Endpoints = []spec.Endpoint{{Task: "backend-1", Service: v.Services[0].ID, Network: "netA", Node: "n1", Addrs: []netip.Addr{ip("fd00::7")}}}
+	if got := found(NewZone(v, ZoneOptions{}), &Asker{Networks: []string{"netA"}}, "web"); got != "fd00::100" {
+		t.Errorf("the name has %q", got)
+	}
+}
+
 // TestUpdateIsNewZone: whatever happened before, a Zone says what one made from
 // nothing says, and the ones before it say what they said.
 func TestUpdateIsNewZone(t *testing.T) {

@@ -112,6 +112,25 @@ func (b *builder) at(p *spec.Port, v6 bool) bool {
 	return !p.Addr.IsValid() || p.Addr.Is6() == v6
 }
 
+// portsAt returns the ports that are published to clients of a family. One of a floating address is also at the node's own
+// address that a provider translates that to.
+func (b *builder) portsAt(ports []spec.Port, v6 bool) (out []spec.Port) {
+	for _, p := range ports {
+		if !b.at(&p, v6) {
+			continue
+		}
+		out = append(out, p)
+		for _, a := range b.v.Addresses {
+			if own := b.v.Translated[a.ID]; own.IsValid() && own.Is6() == v6 && slices.Contains(a.Addrs, p.Addr) {
+				p.Addr = own
+				out = append(out, p)
+				break
+			}
+		}
+	}
+	return out
+}
+
 // service publishes a service's ports on the first of its networks that has an IP version. The others get all but the
 // host's rule, because other nodes may lead the ports there.
 func (b *builder) service(svc *spec.Service, v6 bool) {
@@ -127,10 +146,7 @@ func (n *network) has(v6 bool) bool {
 }
 
 func (b *builder) serviceOn(svc *spec.Service, n *network, v6 bool) {
-	for _, p := range svc.Ports {
-		if !b.at(&p, v6) {
-			continue
-		}
+	for _, p := range b.portsAt(svc.Ports, v6) {
 		owner := objects.Owner{Kind: objects.Service, ID: svc.ID, Name: svc.Spec.Name}
 		switch p.Mode {
 		case spec.PortIngress:

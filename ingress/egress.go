@@ -151,6 +151,9 @@ func (b *builder) exits(n *network, a spec.Address) {
 		if v6 && !n.Has6() || b.Get(o.Key()) != nil {
 			continue // also if two hashes collide: the second address is refused, and never mistaken for the first
 		}
+		if own := b.v.Translated[a.ID]; own.IsValid() && own.Is6() == v6 {
+			o.Addr = own
+		}
 		b.Add(o)
 		b.Add(Route{Addr: o.Link, Via: n.out[v6], Dev: n.dev})
 		b.Add(Exit{Netns: n.ns, Addr: addr, Link: o.Link})

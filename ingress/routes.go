@@ -35,7 +35,7 @@ func (b *builder) routeAddresses() {
 	for _, s := range b.services {
 		names, _ := routing.Addresses(s.Spec.Routes)
 		for _, name := range names {
-			for _, addr := range b.address(name).Addrs {
+			for _, addr := range b.v.ArrivesAt(b.address(name)) {
 				for _, port := range []uint16{spec.HTTPPort, spec.HTTPSPort} {
 					if b.Get(portKey{published: port, protocol: spec.TCP, v6: addr.Is6()}) != nil {
 						b.Add(Kept{Addr: addr, Published: port, Protocol: spec.TCP})

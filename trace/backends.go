@@ -2,6 +2,7 @@ package trace
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 
@@ -51,12 +52,12 @@ func (c Cluster) toBackend(p *Path, node string, req *shoalv1.TraceRequest, resp
 	}
 	for _, s := range c.Services {
 		for _, server := range outsideServers(s) {
-			if server.Addr.String() != resp.GetDst() || uint32(server.Port) != resp.GetDstPort() {
+			if server.Addr.String() != resp.GetDst() || !slices.Contains(server.Ports(), uint16(resp.GetDstPort())) {
 				continue
 			}
 			// Several services may have the server.
 			if publisher, _ := c.published(req); p.backendOf == "" || hasAddr(s, req.GetDst()) || publisher == s && c.toNode(req) {
-				p.To, p.backendOf, p.Warning, p.Hint = server.At().String(), s.GetSpec().GetName(), "", ""
+				p.To, p.backendOf, p.Warning, p.Hint = net.JoinHostPort(resp.GetDst(), fmt.Sprint(resp.GetDstPort())), s.GetSpec().GetName(), "", ""
 				p.reach(fmt.Sprintf("backend %s from %s", server, node))
 				if problems := backendProblems(s, node); problems != "" {
 					p.Warning, p.Hint = problems, seeBackends(s)

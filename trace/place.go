@@ -29,6 +29,8 @@ type Node struct {
 	// InSocket tells whether a TCP connection from a namespace to a virtual IP is balanced in its
 	// socket; nil: none is.
 	InSocket func(netns string, vip netip.Addr) bool
+	// PlainTCP says what happens to a busy connection from a namespace to a node, by its name; nil or "": nothing.
+	PlainTCP func(netns, node string) string
 	// Rules keeps what was read of each namespace's rules for the next packets; nil: they are read
 	// for each.
 	Rules map[string]any

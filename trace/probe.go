@@ -43,6 +43,9 @@ func (c Cluster) probe(ctx context.Context, l leg) *findings.Finding {
 	if !known && !l.encrypted && c.unreached(l.from, l.to) {
 		f = findings.Blocked(c.nodeName(l.from), c.nodeName(l.to), "VXLAN, by default 4789/udp")
 	}
+	if f.GetKind() == findings.Path && slices.ContainsFunc(c.Nodes, func(n *shoalv1.NodeInfo) bool { return n.GetMesh() != nil }) {
+		f.Hint = findings.OpenMesh
+	}
 	if f != nil && f.Kind != findings.Offload {
 		c.probes.failed++
 	}

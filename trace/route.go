@@ -45,14 +45,21 @@ func parseURL(text string) (request, error) {
 	return request{r.Host, u.EscapedPath(), port}, nil
 }
 
-// match returns the route that the proxy selects, or nil. It fails for a path that the proxy rejects.
-func (q request) match(routes []*shoalv1.RouteInfo) (*shoalv1.RouteInfo, error) {
+// match returns the route that the proxy selects, or nil, and the others whose guards apply. It fails for a path that the
+// proxy rejects.
+func (q request) match(routes []*shoalv1.RouteInfo) (route *shoalv1.RouteInfo, guards []*shoalv1.RouteInfo, err error) {
 	hosts := routing.Hosts[shoalv1.RouteInfo]{}
 	for _, info := range routes {
 		r := api.ToRoute(info.GetRoute())
 		hosts.Add(r.Host, r.Path, routing.Options(r).Match, info)
+		if routing.Guarded(routing.Options(r)) {
+			hosts.Guard(r.Host, r.Path)
+		}
 	}
-	return hosts.Find(q.host, q.path)
+	if route, err = hosts.Find(q.host, q.path); route != nil {
+		guards, _ = hosts.Guards(q.host, q.path, route.GetRoute().GetHost(), route.GetRoute().GetPath())
+	}
+	return route, guards, err
 }
 
 // certificate returns the certificate that the proxy presents for the host, and the host that it belongs to.
@@ -77,7 +84,7 @@ func (c Cluster) toRoute(ctx context.Context, res Result, src end) (*Result, err
 	if err != nil {
 		return nil, err
 	}
-	route, err := q.match(list.GetRoutes())
+	route, guards, err := q.match(list.GetRoutes())
 	if err != nil {
 		return res.no("use a path without them", "the proxy answers 400: %s", err), nil
 	}
@@ -105,7 +112,7 @@ func (c Cluster) toRoute(ctx context.Context, res Result, src end) (*Result, err
 	}
 	worst := res.no("see 'shoal route config'", "refused: no ready node runs the proxy")
 	for i, entry := range c.entries(list.GetNodes(), options.Addresses) {
-		r, err := c.byEntry(ctx, res, src, entry, ports, route)
+		r, err := c.byEntry(ctx, res, src, entry, ports, route, guards)
 		if err != nil || !r.Reaches {
 			return r, err
 		}
@@ -149,7 +156,7 @@ func (c Cluster) entries(proxies, bound []string) (out []entry) {
 
 // byEntry follows a request through one proxy.
 func (c Cluster) byEntry(
-	ctx context.Context, res Result, src end, e entry, ports []uint16, route *shoalv1.RouteInfo,
+	ctx context.Context, res Result, src end, e entry, ports []uint16, route *shoalv1.RouteInfo, guards []*shoalv1.RouteInfo,
 ) (*Result, error) {
 	to := e.node.GetAddr()
 	if a := c.floating(e.name); a != nil && c.holder(a) == e.node {
@@ -166,11 +173,15 @@ func (c Cluster) byEntry(
 	node, name := e.node.GetName(), api.ToRoute(route.GetRoute()).URL()
 	first.Steps = append(first.Steps, Step{Node: node, Where: "host", At: "proxy",
 		Text: fmt.Sprintf("route %s leads to service %s", name, route.GetService())})
-	o := routing.Options(api.ToRoute(route.GetRoute()))
-	if from, err := netip.ParseAddr(first.source); err == nil && len(o.Allow) > 0 && !from.IsLoopback() &&
-		!slices.ContainsFunc(o.Allow, func(p netip.Prefix) bool { return p.Contains(from) }) {
-		return res.no("add it to the route's option allow", "the proxy answers 403: route %s doesn't allow %s", name, from), nil
+	for _, g := range append(guards, route) {
+		r := api.ToRoute(g.GetRoute())
+		allow := routing.Options(r).Allow
+		if from, err := netip.ParseAddr(first.source); err == nil && len(allow) > 0 && !from.IsLoopback() &&
+			!slices.ContainsFunc(allow, func(p netip.Prefix) bool { return p.Contains(from) }) {
+			return res.no("add it to the route's option allow", "the proxy answers 403: route %s doesn't allow %s", r.URL(), from), nil
+		}
 	}
+	o := routing.Options(api.ToRoute(route.GetRoute()))
 	if o.Redirects() {
 		res.Reaches, res.Verdict = true, fmt.Sprintf("the proxy redirects to %s (by %s, route %s)", o.Redirect+o.RedirectTo, e.name, name)
 		return &res, nil

@@ -581,6 +581,8 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 				if f := findings.Of(t); findings.Partial(f) && p.Warning == "" {
 					p.Warning, p.Hint = p.To+" "+f.Message, f.Hint
 				}
+			} else if c.toBackend(&p, node, req, resp); p.backendOf != "" {
+				return p, nil // it runs on this node
 			} else if s, port := c.published(req); s != nil && c.toNode(req) {
 				c.fault(&p, node, s, port) // another program has the port
 			} else if dst.svc != nil {

@@ -20,7 +20,7 @@ import (
 // ports, and tasks' way out, need: a packet passes only if every table lets it.
 // It is a guess: what counts is a chain that ends in a refusal, and a table none
 // of whose rules names our devices. It also tells of bans that come too late to
-// apply to published ports.
+// apply to published ports, and of routing rules that divert them.
 //
 // Each text names the table, and after [ingress.BeforeAdvice] what would help.
 //
@@ -28,7 +28,11 @@ import (
 func (d *Dataplane) Blocked(_ context.Context) ([]string, error) {
 	var out []string
 	err := d.do("", func() (err error) {
-		out, err = blocked()
+		if out, err = blocked(); err != nil {
+			return err
+		}
+		rules, err := diverted()
+		out = append(out, rules...)
 		return err
 	})
 	return out, err
@@ -48,7 +52,7 @@ func blocked() ([]string, error) {
 			case ch.At() == reserved.Forward && in.forwards(t.Family):
 				out = append(out, f().forwardFaults(name)...)
 			case ch.At() == reserved.Input && in.carries(t.Family):
-				out = append(out, f().inputFaults(name)...)
+				out = append(out, f().inputFaults(name, in.mesh)...)
 			}
 		}
 	}
@@ -63,6 +67,7 @@ func blocked() ([]string, error) {
 // use is what Shoal uses of a host's network, by its own tables.
 type use struct {
 	under6   bool // the nodes reach each other over IPv6
+	mesh     bool // the nodes reach each other through its device
 	forward6 bool // tasks have IPv6 to the outside
 }
 
@@ -86,15 +91,27 @@ func foreignTables() ([]*nft.Table, use, error) {
 		}
 		peers := t.Sets[reserved.SetPeers]
 		u.under6 = u.under6 || strings.HasSuffix(t.Name, reserved.TableMembers) && peers != nil && peers.KeyLen == 16
+		u.mesh = u.mesh || strings.HasSuffix(t.Name, reserved.TableMesh)
 		u.forward6 = u.forward6 || strings.HasSuffix(t.Name, reserved.TableEgress6)
 		return true
 	}), u, err
 }
 
-// inputFaults reports a chain of the input hook that has no rule for VXLAN.
-func (f *firewall) inputFaults(chain string) []string {
-	if _, refuses := f.chains[chain].refusal(); !refuses || f.has(func(r foreignRule) bool { return r.vxlan }) {
+// inputFaults reports a chain of the input hook that has no rule for VXLAN, or for the mesh.
+func (f *firewall) inputFaults(chain string, mesh bool) []string {
+	at, refuses := f.chains[chain].refusal()
+	if !refuses || f.has(func(r foreignRule) bool { return r.vxlan || mesh && r.mesh }) {
 		return nil
+	}
+	if mesh {
+		command := at.Accept(fwrule.Match{In: reserved.DevMesh})
+		if f.isFirewalld() {
+			command = "firewall-cmd --permanent --zone trusted --add-interface " + reserved.DevMesh + " && firewall-cmd --reload"
+		} else if f.chains["ufw-user-input"] != nil {
+			command = "ufw allow in on " + reserved.DevMesh
+		}
+		return []string{fmt.Sprintf("%s, chain %s drops what no rule accepts, and no rule accepts device %s, so other nodes don't reach this one",
+			f.name, chain, reserved.DevMesh) + ingress.BeforeAdvice + "accept it with '" + command + "', and keep that in your firewall's configuration"}
 	}
 	return []string{fmt.Sprintf("%s, chain %s drops what no rule accepts, and no rule accepts VXLAN, so other nodes may not reach this one", f.name, chain) +
 		ingress.BeforeAdvice + "accept 4789/udp (--data-path-port), the control port and the gossip port there, only from the nodes' addresses"}

@@ -9,6 +9,8 @@ import (
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/kernel/fwrule"
 	"github.com/shoalnet/shoal/internal/kernel/nft"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // firewall is a table of another program, from nftables or from the legacy iptables.
@@ -27,6 +29,7 @@ type foreignRule struct {
 	before  fwrule.Place
 	text    string
 	vxlan   bool   // it names the default UDP port of the overlay
+	mesh    bool   // it names the mesh's device or addresses
 	verdict string // accept, drop (also for reject), return, jump or goto; "": none
 	to      string // chain of a jump or goto
 	always  bool   // it matches every packet
@@ -117,6 +120,7 @@ func nftFirewall(t *nft.Table) *firewall {
 			has := func(s string) bool { return strings.Contains(text, s) }
 			r := foreignRule{before: c.end, text: text, ours: has(`"` + ingress.DevPrefix), out: has("oif"), from: has("saddr") || has("<set>"), dest: has("daddr")}
 			r.vxlan = has(" 4789") || bytes.Contains(kr.Exprs, vxlanPort) || bytes.Contains(kr.Exprs, vxlanPortOfMatch)
+			r.mesh = has(`"`+reserved.DevMesh) || has(spec.MeshPrefix.String())
 			r.before.Handle, r.before.Position = kr.Handle, i+1
 			if m := nftVerdict.FindStringSubmatch(text); m != nil {
 				r.verdict, r.to, r.always = strings.Replace(m[2], "reject", "drop", 1)+m[3], m[4], nftIdle.ReplaceAllString(m[1], "") == ""

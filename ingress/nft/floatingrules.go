@@ -55,8 +55,7 @@ const (
 
 // Values that golang.org/x/sys/unix lacks (linux/netfilter/nf_tables.h, nf_conntrack_common.h).
 const (
-	dynsetDelete = 2
-	ipsSrcNAT    = 1 << 4
+	ipsSrcNAT = 1 << 4
 )
 
 var (
@@ -244,7 +243,7 @@ func (f fam) witnessRules() []nft.Rule {
 		r(nft.IIFNot(ingress.RelayDev), nft.Return),
 		r(nft.Of(&expr.Meta{Key: expr.MetaKeyPKTTYPE, Register: 1}, compare(expr.CmpOpEq, unix.PACKET_HOST)),
 			f.daddrIn(setFloating), nft.Return),
-		r(closes, key, nft.Of(&expr.Dynset{SrcRegKey: reg(0), SetName: setWitnessed, Operation: dynsetDelete}), nft.Drop),
+		r(closes, key, nft.Of(&expr.Dynset{SrcRegKey: reg(0), SetName: setWitnessed, Operation: nft.DynsetDelete}), nft.Drop),
 		r(f.daddrIn(setFloating), isTCP, key, remember(setWitnessed)),
 		nft.Drop,
 	}

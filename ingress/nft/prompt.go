@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/kernel/nft"
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // promptPauses are the waits before the rounds of prompts. The first round may come before the clients have heard
@@ -101,12 +102,7 @@ func promptPacket(from, to netip.AddrPort) []byte {
 	binary.BigEndian.PutUint16(tcp[2:], to.Port())
 	tcp[tcpFlags-1], tcp[tcpFlags] = tcpHdr/4<<4, tcpACK
 	addrs := append(from.Addr().AsSlice(), to.Addr().AsSlice()...)
-	sum := uint32(unix.IPPROTO_TCP + tcpHdr) // RFC 1071, with the pseudo header
-	for word := range slices.Chunk(slices.Concat(addrs, tcp), 2) {
-		sum += uint32(binary.BigEndian.Uint16(word))
-	}
-	sum = sum>>16 + sum&0xffff
-	binary.BigEndian.PutUint16(tcp[tcpCsum:], ^uint16(sum+sum>>16))
+	binary.BigEndian.PutUint16(tcp[tcpCsum:], nl.TCPChecksum(addrs, tcp))
 	if to.Addr().Is6() {
 		return slices.Concat([]byte{0x60, 0, 0, 0, 0, tcpHdr, unix.IPPROTO_TCP, hops}, addrs, tcp)
 	}

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/durable"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/runtime"
@@ -456,7 +457,7 @@ func (r *Runtime) Events(ctx context.Context) <-chan runtime.Event {
 	in := r.Runtime.Events(ctx)
 	go func() { // ends with ctx, or with in
 		defer close(out)
-		tick := time.NewTicker(lookInterval)
+		tick := time.NewTimer(sleep.UntilBeat(lookInterval))
 		defer tick.Stop()
 		for {
 			var news []runtime.Event
@@ -470,6 +471,7 @@ func (r *Runtime) Events(ctx context.Context) <-chan runtime.Event {
 				news = append(news, e)
 			case <-tick.C:
 				news = r.ended()
+				tick.Reset(sleep.UntilBeat(lookInterval))
 			}
 			for _, e := range news {
 				select {

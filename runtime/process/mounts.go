@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/runtime"
 )
 
@@ -33,7 +34,7 @@ const (
 // only the hidden directories can be taken from them; tasks of older agents, tasks in
 // the node's own namespace, and all on a kernel without overlays, can lose any.
 func (r *Runtime) keepMounts() {
-	tick := time.NewTicker(mountsPeriod)
+	tick := time.NewTimer(sleep.UntilBeat(mountsPeriod))
 	defer tick.Stop()
 	var seen stamp
 	said := false
@@ -42,6 +43,7 @@ func (r *Runtime) keepMounts() {
 		case <-r.ctx.Done():
 			return
 		case <-tick.C:
+			tick.Reset(sleep.UntilBeat(mountsPeriod))
 		case <-r.mountsDue:
 			n = 0
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
+	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -171,6 +172,9 @@ func pathProblems(nodes []*shoalv1.NodeInfo, found []Finding) (out []Problem, re
 		if others := broken[name]; len(others) == 1 && rules[name] == nil {
 			p.Title, p.Text = "The overlay network (VXLAN) between "+name+" and "+others[0]+" is blocked", "Traffic between their tasks is lost."
 			p.Nodes = append(p.Nodes, others[0])
+		}
+		if slices.ContainsFunc(nodes, func(n *shoalv1.NodeInfo) bool { return n.GetMesh() != nil }) {
+			p.Hint = findings.OpenMesh
 		}
 		if cutOff[name] {
 			p.Title = name + " is cut off from " + spec.Few(broken[name])

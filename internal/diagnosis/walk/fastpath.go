@@ -21,9 +21,6 @@ func (w *walk) fastPath(r *route) {
 	what := "once both sides have answered, the connection's packets bypass these rules"
 	if p.Proto() == unix.IPPROTO_UDP {
 		what = "after these rules have accepted the flow, its datagrams may bypass them"
-		if p.IIF == reserved.DevVXLAN { // those from other nodes need the host bypass
-			takes = takes && fastProgram(p.IIFIndex, netlink.HANDLE_MIN_EGRESS) != ""
-		}
 	}
 	if takes {
 		if name := fastProgram(p.IIFIndex, netlink.HANDLE_MIN_INGRESS); name != "" {
@@ -33,6 +30,11 @@ func (w *walk) fastPath(r *route) {
 	if r.dev == reserved.DevVXLAN && (takes || p.Proto() == unix.IPPROTO_TCP) {
 		if name := fastProgram(r.index, netlink.HANDLE_MIN_EGRESS); name != "" {
 			w.step("host bypass", "after the host has passed a packet to or from that node, others but SYNs and resets may skip the host's rules for 0.1 s", name)
+		}
+	}
+	if r.dev == reserved.DevVXLAN && p.Proto() == unix.IPPROTO_TCP && w.node.PlainTCP != nil {
+		if way := w.node.PlainTCP(w.at.Netns, w.node.Peers[r.via]); way != "" {
+			w.step("plain TCP", way, "device "+reserved.DevPlain)
 		}
 	}
 }

@@ -16,15 +16,11 @@ import (
 // its inner source, and translates it afterwards. So such rules miss it, unless another rule marks it.
 
 // ownTable returns the routing table that a rule gives the node's own packets from one address to another, if a
-// forwarded packet with a route leaves elsewhere. It returns 0 if a rule for marks leads to that table, too.
+// forwarded packet with a route leaves elsewhere. It returns 0 if there is none.
 func ownTable(from, to netip.Addr, taken netlink.Route) int {
 	own, err := netlink.RouteGetWithOptions(to.AsSlice(), &netlink.RouteGetOptions{SrcAddr: from.AsSlice()})
 	if err != nil || len(own) == 0 || taken.Gw == nil || own[0].Table == taken.Table ||
 		own[0].LinkIndex == taken.LinkIndex && own[0].Gw.Equal(taken.Gw) {
-		return 0
-	}
-	rules, err := netlink.RuleList(own[0].Family)
-	if err != nil || slices.ContainsFunc(rules, func(r netlink.Rule) bool { return r.Mark != 0 && r.Table == own[0].Table }) {
 		return 0
 	}
 	return own[0].Table
@@ -34,7 +30,8 @@ func ownTable(from, to netip.Addr, taken netlink.Route) int {
 func (w *walk) answersByOwnLink(a *nft.Packet, taken netlink.Route) bool {
 	at := w.p.To.Addr()
 	table := ownTable(at, a.Dst().Addr(), taken)
-	if table == 0 {
+	rules, err := netlink.RuleList(taken.Family)
+	if table == 0 || err != nil || slices.ContainsFunc(rules, func(r netlink.Rule) bool { return r.Mark != 0 && r.Table == table }) {
 		return true
 	}
 	family, flag := "ip", ""
@@ -59,8 +56,12 @@ func (w *walk) doubtOwnLink(inner netip.Addr) {
 		return
 	}
 	taken, err := netlink.RouteGetWithOptions(to.AsSlice(), &netlink.RouteGetOptions{Iif: p.IIF, SrcAddr: inner.AsSlice(), Mark: p.Mark})
-	if err == nil && len(taken) > 0 && ownTable(from, to, taken[0]) != 0 {
+	if err != nil || len(taken) == 0 {
+		return
+	}
+	if table := ownTable(from, to, taken[0]); table != 0 {
 		w.out.Doubts = append(w.out.Doubts, fmt.Sprintf("it leaves by %s, although the node's rules give the source %s "+
-			"another link: the router %s may drop it", p.OIF, from, taken[0].Gw))
+			"another link: the router %s may drop it; 'ip%s rule add from %s lookup %d' sends it there", p.OIF, from, taken[0].Gw,
+			map[bool]string{true: " -6"}[inner.Is6()], inner, table))
 	}
 }

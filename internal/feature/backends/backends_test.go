@@ -41,7 +41,7 @@ func (f *fakeServer) dial(ctx context.Context, _ netip.AddrPort) (net.Conn, erro
 func running(t *testing.T, f *fakeServer, every time.Duration) *Checker {
 	t.Helper()
 	c := NewChecker(f.dial, func() {})
-	c.Want(map[netip.AddrPort]time.Duration{server: every})
+	c.Want(Paces{server: {Every: every, Spread: every > Interval}})
 	var wg sync.WaitGroup
 	wg.Go(func() { c.Run(t.Context()) })
 	t.Cleanup(wg.Wait)
@@ -99,6 +99,49 @@ func TestManyNodesDontFloodAServer(t *testing.T) {
 	})
 }
 
+func TestAShorterIntervalAppliesAtOnce(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
+		f := &fakeServer{}
+		f.set(nil)
+		c := running(t, f, Interval)
+		c.Want(Paces{server: {Every: time.Hour}})
+		time.Sleep(time.Minute)
+		f.set(syscall.ECONNREFUSED)
+		c.Want(Paces{server: {Every: Interval}})
+		time.Sleep(time.Millisecond)
+		if v, _ := c.Verdict(server); v.Up || f.dials.Load() > 2+tries {
+			t.Errorf("%+v after %d connections", v, f.dials.Load())
+		}
+	})
+}
+
+// TestAProgramSeesNoCheck: MariaDB blocks a host after 100 connections without a login.
+func TestAProgramSeesNoCheck(t *testing.T) {
+	ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	at, c := netip.MustParseAddrPort(ln.Addr().String()), NewChecker(System().Dial, nil)
+	const checks = 50
+	for range checks {
+		if err := c.check(t.Context(), at); err != nil {
+			t.Fatal(err)
+		}
+	}
+	seen := 0
+	for _ = ln.SetDeadline(time.Now().Add(100 * time.Millisecond)); ; seen++ {
+		conn, err := ln.Accept()
+		if err != nil {
+			break
+		}
+		_ = conn.Close()
+	}
+	if seen > checks/10 { // a machine that stalls for 200 ms completes one
+		t.Errorf("the program has got %d of %d checks", seen, checks)
+	}
+}
+
 type fakeKernel struct{ Table }
 
 func (k *fakeKernel) Read() (Table, error) { return k.Table, nil }
@@ -110,7 +153,7 @@ func (k *fakeKernel) Set(want Servers, _ Table) error {
 
 func TestTranslationsLinger(t *testing.T) {
 	bubbletest.Run(t, func(t *testing.T) {
-		old, fresh := StandIn{"sho1", netip.MustParseAddr("10.0.0.3")}, StandIn{"sho2", netip.MustParseAddr("10.0.0.3")}
+		old, fresh := StandIn{"sho1", netip.MustParseAddr("10.0.0.3"), 0}, StandIn{"sho2", netip.MustParseAddr("10.0.0.3"), 0}
 		k := &fakeKernel{Table{Exists: true, Servers: Servers{old: server}}}
 		target := &Target{Kernel: k}
 		pass := func(complete bool, servers, want Servers) {

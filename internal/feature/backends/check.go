@@ -10,8 +10,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-
-	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
 const (
@@ -33,7 +31,25 @@ func IntervalFor(nodes int) time.Duration {
 	return max(Interval, time.Duration(nodes/maxRate)*time.Second)
 }
 
-// Dial opens a TCP connection from the node.
+// Pace is when a server is checked.
+type Pace struct {
+	Every time.Duration
+	// Spread delays the first check by a random part of Every. Very many nodes hear of a server at once.
+	Spread bool
+}
+
+// Paces has the Pace of each server.
+type Paces map[netip.AddrPort]Pace
+
+// Add adds a server. Of two paces it keeps the quicker one, and of two spread ones the slower: their nodes add up.
+func (p Paces) Add(at netip.AddrPort, pace Pace) {
+	was, known := p[at]
+	if !known || was.Spread == pace.Spread && (pace.Every < was.Every) != pace.Spread || pace.Spread && !was.Spread {
+		p[at] = pace
+	}
+}
+
+// Dial begins a TCP connection from the node. Closing it at once keeps the server's program from seeing it.
 type Dial func(ctx context.Context, to netip.AddrPort) (net.Conn, error)
 
 // Network is how a node reaches what is outside of the cluster. With the zero Network it checks nothing.
@@ -47,7 +63,7 @@ func System() Network {
 	resolver := &net.Resolver{StrictErrors: true} // half an answer would remove the other half's servers
 	return Network{
 		Dial: func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
-			return (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", to.String())
+			return (&net.Dialer{KeepAlive: -1, Control: halfOpen}).DialContext(ctx, "tcp", to.String())
 		},
 		Lookup: func(ctx context.Context, host string) ([]netip.Addr, error) {
 			return resolver.LookupNetIP(ctx, "ip", host)
@@ -72,7 +88,7 @@ type Checker struct {
 	wake    chan struct{} // size 1
 
 	mu       sync.Mutex
-	want     map[netip.AddrPort]time.Duration
+	want     Paces
 	verdicts map[netip.AddrPort]Verdict
 }
 
@@ -81,15 +97,15 @@ func NewChecker(dial Dial, changed func()) *Checker {
 	return &Checker{dial: dial, changed: changed, wake: make(chan struct{}, 1), verdicts: map[netip.AddrPort]Verdict{}}
 }
 
-// Want sets the servers to check, each with the time between its checks. The Checker keeps the map.
-func (c *Checker) Want(servers map[netip.AddrPort]time.Duration) {
+// Want sets the servers to check. The Checker keeps the map.
+func (c *Checker) Want(servers Paces) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if maps.Equal(servers, c.want) {
 		return
 	}
 	c.want = servers
-	maps.DeleteFunc(c.verdicts, func(at netip.AddrPort, _ Verdict) bool { return servers[at] == 0 })
+	maps.DeleteFunc(c.verdicts, func(at netip.AddrPort, _ Verdict) bool { return servers[at].Every == 0 })
 	select {
 	case c.wake <- struct{}{}:
 	default:
@@ -115,8 +131,8 @@ func (c *Checker) Forget(at netip.AddrPort) {
 func (c *Checker) Pending() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for at, every := range c.want {
-		if _, known := c.verdicts[at]; !known && every <= Interval {
+	for at, pace := range c.want {
+		if _, known := c.verdicts[at]; !known && !pace.Spread {
 			return true
 		}
 	}
@@ -127,7 +143,12 @@ func (c *Checker) Pending() bool {
 func (c *Checker) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	running := map[netip.AddrPort]context.CancelFunc{}
+	type watcher struct {
+		stop   context.CancelFunc
+		hasten chan struct{} // size 1
+		every  time.Duration
+	}
+	running := map[netip.AddrPort]*watcher{}
 	for {
 		select {
 		case <-ctx.Done():
@@ -137,17 +158,22 @@ func (c *Checker) Run(ctx context.Context) {
 		c.mu.Lock()
 		want := c.want
 		c.mu.Unlock()
-		for at, stop := range running {
-			if want[at] == 0 {
-				stop()
+		for at, w := range running {
+			switch every := want[at].Every; {
+			case every == 0:
+				w.stop()
 				delete(running, at)
+			case every < w.every && len(w.hasten) == 0 && !want[at].Spread:
+				w.hasten <- struct{}{}
 			}
+			w.every = want[at].Every
 		}
-		for at := range want {
+		for at, pace := range want {
 			if running[at] == nil {
 				watching, stop := context.WithCancel(ctx)
-				running[at] = stop
-				wg.Go(func() { c.watch(watching, at) })
+				w := &watcher{stop, make(chan struct{}, 1), pace.Every}
+				running[at] = w
+				wg.Go(func() { c.watch(watching, at, pace, w.hasten) })
 			}
 		}
 	}
@@ -156,17 +182,23 @@ func (c *Checker) Run(ctx context.Context) {
 func (c *Checker) interval(at netip.AddrPort) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return max(c.want[at], Interval)
+	return max(c.want[at].Every, Interval)
 }
 
-// watch checks one server until ctx ends.
-func (c *Checker) watch(ctx context.Context, at netip.AddrPort) {
+// watch checks one server until ctx ends. hasten ends a pause.
+func (c *Checker) watch(ctx context.Context, at netip.AddrPort, first Pace, hasten <-chan struct{}) {
 	var wait time.Duration
-	if every := c.interval(at); every > Interval {
-		wait = rand.N(every) //nolint:gosec // all nodes hear of a server at once, and must not connect at once
+	if first.Spread {
+		wait = rand.N(first.Every) //nolint:gosec // it only spreads load
 	}
 	var silent time.Time // since when nothing has answered
-	for reached := false; sleep.For(ctx, wait); wait = c.interval(at) {
+	for reached := false; ; wait = c.interval(at) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-hasten:
+		case <-time.After(wait):
+		}
 		began := time.Now()
 		err := c.check(ctx, at)
 		if ctx.Err() != nil {
@@ -189,7 +221,7 @@ func (c *Checker) check(ctx context.Context, at netip.AddrPort) (err error) {
 		conn, err = c.dial(try, at)
 		cancel()
 		if err == nil {
-			_ = conn.Close() // the server has accepted it, whatever happens now
+			_ = conn.Close() // the server has answered, whatever happens now
 			return nil
 		}
 	}
@@ -199,7 +231,7 @@ func (c *Checker) check(ctx context.Context, at netip.AddrPort) (err error) {
 func (c *Checker) note(at netip.AddrPort, v Verdict) {
 	c.mu.Lock()
 	was, known := c.verdicts[at]
-	news := c.want[at] != 0 && (!known || was != v)
+	news := c.want[at].Every != 0 && (!known || was != v)
 	if news {
 		c.verdicts[at] = v
 	}

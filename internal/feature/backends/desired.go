@@ -1,7 +1,9 @@
 package backends
 
 import (
+	"cmp"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
@@ -12,6 +14,7 @@ import (
 type StandIn struct {
 	Device string
 	Addr   netip.Addr
+	Port   uint16 // 0: all
 }
 
 // Servers has the server of each stand-in address.
@@ -28,13 +31,37 @@ type State struct {
 func Desired(v *spec.View) State {
 	out := State{Complete: v.Complete, Table: Table{Servers: Servers{}}}
 	for _, s := range v.AllServices().With(spec.Backed) {
+		if !Connects(s, v.Self) {
+			continue
+		}
 		for _, server := range s.Outside.Servers {
+			ports := server.Ports()
 			for _, on := range StandIns(v, server) {
-				out.Servers[StandIn{reserved.Device(reserved.DevEgress, on.Network), on.Addr}] = server.At()
+				for _, port := range ports {
+					key := StandIn{Device: reserved.Device(reserved.DevEgress, on.Network), Addr: on.Addr}
+					if len(ports) > 1 {
+						key.Port = port
+					}
+					out.Servers[key] = netip.AddrPortFrom(server.Addr, port)
+				}
 			}
 		}
 	}
 	return out
+}
+
+// Connects reports whether a node connects to a service's servers itself.
+func Connects(s *spec.Service, node string) bool {
+	return len(s.Spec.BackendConstraints) == 0 || slices.Contains(s.Outside.AllNodes(), node)
+}
+
+// CheckOf returns where a server of a service is checked, and the time between two checks. That is 0 if there are none.
+func CheckOf(s *spec.ServiceSpec, server spec.OutsideServer) (at netip.AddrPort, every time.Duration) {
+	check, _ := spec.ParseBackendCheck(s.BackendCheck) // the managers have checked it
+	if at = netip.AddrPortFrom(server.Addr, cmp.Or(check.Port, server.Port)); check.None {
+		return at, 0
+	}
+	return at, cmp.Or(check.Interval, Interval)
 }
 
 // StandIns returns the stand-ins of a server that are valid on a View's networks.

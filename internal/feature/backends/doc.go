@@ -8,6 +8,8 @@
 //	        virtual IP → stand-in           stand-in → server and port
 //	        source: the egress link         source: the node
 //
+// With constraints, only some nodes connect. The others see a stand-in as an endpoint on one of these.
+//
 // The overlay routes a stand-in to the egress link. This package's plane has the translation in the host's namespace,
 // where a second entry of conntrack holds it. The host's rules that keep tasks from agents apply after it.
 //
@@ -17,10 +19,10 @@
 //   - onnode: checks the servers of the services on a node's networks
 //   - onleader: looks names up, checks servers, and ends handovers
 //
-// Elsewhere: spec/outside.go, api/outside.go, control/state/outside.go, dataplane/outside.go,
+// Elsewhere: spec/outside.go, spec/backendcheck.go, api/outside.go, control/state/outside.go, dataplane/outside.go,
 // agent/internal/checks/backends.go, integration/backends_test.go.
 //
-// Feature level: 19.
+// Feature level: 19; 23 for several ports, other checks and constraints.
 //
 // Manual: docs/backends.md.
 package backends

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/shoalnet/shoal/spec"
 )
@@ -23,9 +24,11 @@ type Port struct {
 	Task, TaskName string
 	Network        spec.Network
 	Addrs          []netip.Addr
-	MAC            string // with macvlan
-	Metric         int    // of its routes
-	Owned          bool   // the task owns its namespace, so nothing there is repaired
+	MAC            string            // with macvlan
+	Metric         int               // of its routes
+	Owned          bool              // the task owns its namespace, so nothing there is repaired
+	Groups         bool              // another of the task's networks has routes for multicast, so this one needs them too
+	Sysctls        map[string]string // those of Settings that the task sets itself
 }
 
 // Want is what a View asks of a node.
@@ -54,6 +57,7 @@ func Desired(v *spec.View) Want {
 			w.Ports = append(w.Ports, Port{
 				Place: Place{b.Netns, a.Iface}, Task: b.Task, TaskName: b.Name, Network: v.LANs[at], Addrs: a.Addrs,
 				MAC: cmp.Or(a.MAC, spec.EndpointMAC(a.Addrs[0])), Metric: number, Owned: b.Owns(),
+				Groups: hasMulticast(v, b), Sysctls: chosenSysctls(b.Sysctls, a.Iface),
 			})
 		}
 	}
@@ -63,4 +67,28 @@ func Desired(v *spec.View) Want {
 		}
 	}
 	return w
+}
+
+func hasMulticast(v *spec.View, b *spec.Sandbox) bool {
+	return slices.ContainsFunc(b.Attachments, func(a spec.Attachment) bool {
+		n, ok := v.Network(a.Network)
+		return ok && n.MulticastRate() > 0
+	})
+}
+
+// chosenSysctls returns the values that a task's sysctls have for a device, or for all devices.
+func chosenSysctls(all map[string]string, dev string) map[string]string {
+	if len(all) == 0 {
+		return nil
+	}
+	out := map[string]string{}
+	for _, setting := range Settings {
+		family, name, _ := strings.Cut(setting, "/")
+		for _, conf := range []string{"default", "all", dev} {
+			if value := strings.TrimSpace(all["net."+family+".conf."+conf+"."+name]); value != "" && family == "ipv6" {
+				out[setting] = value // Shoal sets none of IPv4 in a task
+			}
+		}
+	}
+	return out
 }

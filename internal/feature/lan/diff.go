@@ -65,6 +65,7 @@ const (
 	release verb = "leave the LAN"
 	ask     verb = "probe"
 	tell    verb = "announce"
+	meet    verb = "add the node as a neighbour"
 )
 
 // op is one operation.
@@ -224,6 +225,7 @@ func (p *plan) port(port *Port) {
 		return
 	case there && (why == "" || port.Owned):
 		p.announce(port)
+		p.meetNode(port, want, have)
 	case there && have.Up && sameSet(have.Addrs, want.Addrs):
 		p.ofTask = append(p.ofTask, op{verb: put, at: port.Place, port: port, link: want, why: why})
 	case !p.free(port, by):
@@ -234,6 +236,16 @@ func (p *plan) port(port *Port) {
 	}
 	if g != nil {
 		g.add(*port, p.have.Host)
+	}
+}
+
+// meetNode keeps the node reachable from a task that owns its namespace, after the node has got another address.
+func (p *plan) meetNode(port *Port, want, have Link) {
+	for a := range want.Neighs {
+		if have.Up && have.Neighs[a] == "" {
+			p.ofTask = append(p.ofTask, op{verb: meet, at: port.Place, port: port, link: want})
+			return
+		}
 	}
 }
 

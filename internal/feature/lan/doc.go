@@ -13,9 +13,10 @@
 //   - onnode: reports the devices that can be parents, and the addresses that other machines have
 //   - onleader: stores those reports, and config-only networks
 //
-// Elsewhere: spec/lan.go, api/lan.go, control/state/lan*.go, dataplane/lan.go, integration/lan_test.go.
+// Elsewhere: spec/lan.go, api/lan.go, control/state/lan*.go, control/state/surroundings.go,
+// dataplane/lan.go, integration/lan_test.go.
 //
-// Feature level: 19.
+// Feature level: 19; 23 for the nodes' addresses, IPv6 from routers and chosen MAC addresses.
 //
 // Manual: docs/lan.md.
 package lan

@@ -29,10 +29,17 @@ type Kernel interface {
 	Listen(dev string, heard func(announce.Frame)) (announce.Device, announce.Link, error)
 }
 
+// Neighbours is a Kernel that can give a device permanent neighbours, and change nothing else.
+type Neighbours interface {
+	AddNeighs(Place, map[netip.Addr]string) error
+}
+
 // Host has a node's devices.
 type Host struct {
 	Devices []HostDevice // that can be parents, by index
 	Addrs   []netip.Addr // of all its devices
+	// Own are those that last, with their subnets. They lack the addresses of Shoal and of container runtimes.
+	Own []netip.Prefix
 }
 
 // HostDevice is a device that can be a parent.
@@ -75,17 +82,17 @@ type Link struct {
 	// Finished is set from the end of a Put that switches the device on, until one that switches it off.
 	Finished bool
 	Up       bool
-	MAC      string // empty: the kernel's choice
-	MTU      int    // 0: the kernel's choice
-	Addrs    []netip.Prefix
+	MAC      string         // empty: the kernel's choice
+	MTU      int            // 0: the kernel's choice
+	Addrs    []netip.Prefix // but for those from routers
 	Routes   []Route
 	Neighs   map[netip.Addr]string // permanent ones
 	Sysctls  map[string]string     // by names like ipv4/arp_ignore; see Settings
 }
 
 // Settings are all sysctls that a Link may have.
-var Settings = []string{"ipv4/arp_ignore", "ipv4/forwarding", "ipv4/rp_filter", "ipv6/accept_dad", "ipv6/accept_ra", "ipv6/autoconf",
-	"ipv6/disable_ipv6"}
+var Settings = []string{"ipv4/arp_ignore", "ipv4/forwarding", "ipv4/rp_filter", "ipv6/accept_dad", "ipv6/accept_ra",
+	"ipv6/accept_ra_rt_info_max_plen", "ipv6/autoconf", "ipv6/disable_ipv6"}
 
 // Route is a route by a Link.
 type Route struct {

@@ -2,6 +2,7 @@ package lan
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -39,6 +40,11 @@ func (m *machine) Close()                             {}
 func (m *machine) Listen(dev string, heard func(announce.Frame)) (announce.Device, announce.Link, error) {
 	m.heard = heard
 	return announce.Device{Name: dev, MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}}, m, nil
+}
+
+func (m *machine) AddNeighs(at Place, neighs map[netip.Addr]string) error {
+	maps.Copy(m.links[at].Neighs, neighs)
+	return nil
 }
 
 func (m *machine) Send(f announce.Frame) error {
@@ -116,6 +122,30 @@ func (b *bench) routed() bool {
 		}
 	}
 	return false
+}
+
+func TestOwnedTaskMeetsTheMovedNode(t *testing.T) {
+	onBench(t, "", func(b *bench) {
+		b.want.Ports[0].Owned = true
+		b.run(time.Second)
+		moved, changed := netip.MustParseAddr("192.0.2.8"), b.links[eth0]
+		changed.MTU = 1400
+		b.links[eth0], b.host.Addrs = changed, []netip.Addr{moved}
+		if b.run(time.Second); b.links[eth0].Neighs[moved] == "" || b.links[eth0].MTU != 1400 {
+			b.Errorf("the device is %+v", b.links[eth0])
+		}
+	})
+}
+
+func TestATasksSysctlsHold(t *testing.T) {
+	onBench(t, "", func(b *bench) {
+		b.want.Ports[0].Sysctls = chosenSysctls(map[string]string{"net.ipv6.conf.all.disable_ipv6": "1", "net.ipv6.conf.eth0.disable_ipv6": "0",
+			"net.ipv6.conf.default.autoconf": "1", "net.ipv6.conf.eth1.accept_ra": "0"}, "eth0")
+		b.run(time.Second)
+		if got := b.links[eth0].Sysctls; !maps.Equal(got, map[string]string{"ipv6/disable_ipv6": "0", "ipv6/autoconf": "1"}) {
+			b.Errorf("the device has %v", got)
+		}
+	})
 }
 
 func TestAddressIsUsedAfterSilence(t *testing.T) {

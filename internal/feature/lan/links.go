@@ -3,6 +3,7 @@ package lan
 import (
 	"cmp"
 	"crypto/sha256"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -144,6 +145,9 @@ func (p Port) link(on parent, g *gate, h Host) Link {
 				l.Routes = append(l.Routes, Route{Dst: s, Src: a, Metric: metric})
 			}
 		}
+		for i := 0; p.Groups && a.Is4() && i < len(reserved.GroupRoutes); i++ {
+			l.Routes = append(l.Routes, Route{Dst: reserved.GroupRoutes[i], Src: a, Metric: metric})
+		}
 		if g != nil {
 			l.Routes = append(l.Routes, Route{Dst: single(g.source(a)), Src: a, Metric: metric})
 			l.Neighs[g.source(a)] = g.mac
@@ -157,8 +161,17 @@ func (p Port) link(on parent, g *gate, h Host) Link {
 			l.Routes = append(l.Routes, Route{Dst: netip.PrefixFrom(all, 0), Via: n.Gateways[i], Src: a, Metric: metric})
 		}
 	}
+	if n.SLAAC() {
+		maps.Copy(l.Sysctls, fromRouters)
+	}
+	maps.Copy(l.Sysctls, p.Sysctls)
 	return l
 }
+
+// fromRouters has a device take addresses and routes from the LAN's routers, also if its task forwards. A border router of
+// Thread announces a route to a /64.
+var fromRouters = map[string]string{"ipv6/disable_ipv6": "0", "ipv6/autoconf": "1", "ipv6/accept_dad": "1", "ipv6/accept_ra": "2",
+	"ipv6/accept_ra_rt_info_max_plen": "64"}
 
 func subnetOf(n spec.Network, a netip.Addr) netip.Prefix {
 	if i := slices.IndexFunc(n.Subnets, func(p netip.Prefix) bool { return p.Contains(a) }); i >= 0 {

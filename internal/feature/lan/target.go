@@ -143,6 +143,11 @@ func (t *Target) Apply(_ context.Context, planned reconcile.Op) error {
 		return t.kernel.Release(o.at.Netns)
 	case remove:
 		return t.kernel.Delete(o.at)
+	case meet:
+		if k, ok := t.kernel.(Neighbours); ok {
+			return k.AddNeighs(o.at, o.link.Neighs)
+		}
+		return t.kernel.Put(o.at, o.link)
 	case tell:
 		if due := t.due[o.at]; len(due) > 0 {
 			t.due[o.at] = due[1:]

@@ -51,6 +51,10 @@ type Group struct {
 var (
 	allHosts4 = netip.MustParseAddr("224.0.0.1")
 	allHosts6 = netip.MustParseAddr("ff02::1")
+	// A program of mDNS asks just after its join, and gets its answers by multicast. Switches flood these groups, too
+	// (RFC 4541, section 2.1.2).
+	mDNS4 = netip.MustParseAddr("224.0.0.251")
+	mDNS6 = netip.MustParseAddr("ff02::fb")
 	// Broadcast reaches all tasks of a network, whatever their subnet.
 	Broadcast = netip.MustParseAddr("255.255.255.255")
 )
@@ -72,9 +76,9 @@ func groupsOf(n spec.Network, e *spec.Endpoint) (out []netip.Addr) {
 		}
 		is4 := subnet.Addr().Is4()
 		if is4 {
-			out = append(out, allHosts4, Broadcast, ipam.Last(subnet))
+			out = append(out, allHosts4, mDNS4, Broadcast, ipam.Last(subnet))
 		} else {
-			out = append(out, allHosts6)
+			out = append(out, allHosts6, mDNS6)
 		}
 		for _, g := range e.Groups {
 			if g.Is4() == is4 && Announced(g) {

@@ -48,7 +48,8 @@ func TestDesired(t *testing.T) {
 		t.Fatalf("want one network without rules: %+v", s)
 	}
 	// A unicast address is no group, and a task without IPv6 gets none.
-	const want = "[{10.0.1.255 [shpweb1web1web1] [2 3]} {224.0.0.1 [shpweb1web1web1] [2 3]} {239.1.1.1 [shpweb1web1web1] [2]} " +
+	const want = "[{10.0.1.255 [shpweb1web1web1] [2 3]} {224.0.0.1 [shpweb1web1web1] [2 3]} " +
+		"{224.0.0.251 [shpweb1web1web1] [2 3]} {239.1.1.1 [shpweb1web1web1] [2]} " +
 		"{239.2.2.2 [] [2 3]} {255.255.255.255 [shpweb1web1web1] [2 3]}]"
 	if got := fmt.Sprint(s.Networks[0].Groups); got != want {
 		t.Errorf("groups:\n got %s\nwant %s", got, want)

@@ -4,6 +4,7 @@
 package onleader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -30,6 +31,7 @@ const (
 	repeatAfter = 5 * time.Second
 	// maxReached bounds the servers that one node can say it reaches.
 	maxReached = 4096
+	maxReason  = 200 // bytes
 )
 
 // Config is what a Keeper needs of its manager.
@@ -48,7 +50,7 @@ type Keeper struct {
 	cfg Config
 
 	mu      sync.Mutex
-	reached map[string][]netip.AddrPort // by node, as it last reported
+	results map[string]results // by node, as it last reported
 }
 
 var _ interface {
@@ -57,32 +59,48 @@ var _ interface {
 } = (*Keeper)(nil)
 
 // New returns a Keeper.
-func New(cfg Config) *Keeper { return &Keeper{cfg: cfg, reached: map[string][]netip.AddrPort{}} }
+func New(cfg Config) *Keeper { return &Keeper{cfg: cfg, results: map[string]results{}} }
 
-// Hear takes the servers that a node reaches.
+// results has why a node doesn't reach each server that it checks, or "" if it does.
+type results map[netip.AddrPort]string
+
+// Hear takes the results of a node's checks.
 func (k *Keeper) Hear(n spec.Node, r *shoalv1.ReportRequest) {
-	node, reported := n.ID, r.GetReachedBackends()
-	var reached []netip.AddrPort
-	for _, text := range reported[:min(len(reported), maxReached)] {
-		if at, err := netip.ParseAddrPort(text); err == nil {
-			reached = append(reached, at)
+	got := results{}
+	add := func(text, why string) {
+		if at, err := netip.ParseAddrPort(text); err == nil && len(got) < maxReached {
+			got[at] = why
 		}
+	}
+	for _, text := range r.GetReachedBackends() {
+		add(text, "")
+	}
+	for text, why := range r.GetMissedBackends() {
+		add(text, leader.Clip(cmp.Or(why, "no answer"), maxReason))
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.reached[node] = reached; reached == nil {
-		delete(k.reached, node)
+	if k.results[n.ID] = got; len(got) == 0 {
+		delete(k.results, n.ID)
 	}
+}
+
+// resultOf returns a node's last result for a server, or false if it has told none.
+func (k *Keeper) resultOf(node string, at netip.AddrPort) (backends.Verdict, bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	why, told := k.results[node][at]
+	return backends.Verdict{Up: told && len(why) == 0, Why: why}, told
 }
 
 // reachedByNode reports whether a ready node reaches a server.
 func (k *Keeper) reachedByNode(st *state.State, at netip.AddrPort) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for id, reached := range k.reached {
+	for id, got := range k.results {
 		if n, ok := st.NodeByID(id); !ok || n.Status != spec.NodeReady {
-			delete(k.reached, id)
-		} else if slices.Contains(reached, at) {
+			delete(k.results, id)
+		} else if why, told := got[at]; told && len(why) == 0 {
 			return true
 		}
 	}
@@ -103,7 +121,7 @@ func (k *Keeper) Lead(ctx context.Context) {
 		return
 	}
 	k.mu.Lock()
-	clear(k.reached)
+	clear(k.results)
 	k.mu.Unlock()
 	news := make(chan struct{}, 1)
 	wake := func() { leader.Wake(news) }
@@ -117,7 +135,7 @@ func (k *Keeper) Lead(ctx context.Context) {
 		t.look(ctx)
 		var later <-chan time.Time
 		if len(t.services) > 0 {
-			later = time.After(lookEvery)
+			later = time.After(sleep.UntilBeat(lookEvery))
 		}
 		select {
 		case <-ctx.Done():
@@ -131,12 +149,14 @@ func (k *Keeper) Lead(ctx context.Context) {
 // look starts the checks and lookups that the services need, and stores what has changed.
 func (t *term) look(ctx context.Context) {
 	now := time.Now()
-	servers, hosts, services := map[netip.AddrPort]time.Duration{}, map[string]bool{}, map[string]*memory{}
+	servers, hosts, services := backends.Paces{}, map[string]bool{}, map[string]*memory{}
 	var commands []*state.ObserveBackends
 	t.cfg.Read(func(st *state.State) {
 		for _, v := range st.Backed() {
 			for _, s := range v.Outside.Servers {
-				servers[s.At()] = backends.Interval
+				if at, every := backends.CheckOf(&v.Spec, s); every > 0 && len(v.Spec.BackendConstraints) == 0 {
+					servers.Add(at, backends.Pace{Every: every})
+				}
 			}
 			for _, b := range v.Spec.ParsedBackends() {
 				if b.Host != "" {
@@ -170,13 +190,15 @@ func (t *term) look(ctx context.Context) {
 
 // same reports whether two differ in nothing that the leader decides.
 func same(a, b spec.Outside) bool {
-	return a.KeepsReplicas == b.KeepsReplicas && slices.Equal(a.Failed, b.Failed) &&
+	return a.KeepsReplicas == b.KeepsReplicas && slices.Equal(a.Failed, b.Failed) && slices.Equal(a.Nodes, b.Nodes) &&
 		slices.EqualFunc(a.Servers, b.Servers, func(x, y spec.OutsideServer) bool { return reflect.DeepEqual(x, y) })
 }
 
 func (t *term) factsOf(st *state.State, v spec.Service) facts {
 	return facts{
 		answer: t.names.answer,
+		nodes:  connecting(st, v),
+		result: t.resultOf,
 		check: func(at netip.AddrPort) (backends.Verdict, bool) {
 			verdict, checked := t.checks.Verdict(at)
 			if checked && !verdict.Reached && t.reachedByNode(st, at) {

@@ -22,6 +22,8 @@ type facts struct {
 	refuse        func(netip.AddrPort) error // says why a host name must not lead to a server
 	followed      func() bool                // all nodes have the service as it is
 	replicaServes func() bool
+	nodes         []spec.Node // that meet the constraints for the backends
+	result        func(node string, at netip.AddrPort) (backends.Verdict, bool)
 }
 
 // key identifies a server within its service.
@@ -73,9 +75,18 @@ func (m *memory) next(v spec.Service, f facts, now time.Time) spec.Outside {
 	takenOver := waits && serves && (f.followed() || now.Sub(m.succeeded) >= followWait)
 	out.KeepsReplicas = out.KeepsReplicas && !takenOver
 	out.Servers = m.drain(v.Spec, out.Servers, takenOver, now)
+	for _, n := range f.nodes {
+		out.Nodes = append(out.Nodes, n.ID)
+	}
 	for i := range out.Servers {
 		s := &out.Servers[i]
-		if verdict, checked := f.check(s.At()); verdict.Up {
+		if len(v.Spec.BackendConstraints) > 0 {
+			followNodes(s, &v.Spec, f)
+			continue
+		}
+		at, every := backends.CheckOf(&v.Spec, *s)
+		s.Via = nil
+		if verdict, checked := f.check(at); verdict.Up || every == 0 {
 			s.Health, s.Message = spec.BackendUp, ""
 		} else if checked {
 			s.Health, s.Message = spec.BackendDown, verdict.Why
@@ -111,7 +122,11 @@ func follow(o *spec.Outside, b spec.Backend, a answer, refuse func(netip.AddrPor
 	backend, why := b.String(), a.why
 	var known, fresh []netip.Addr
 	for _, addr := range a.addrs {
-		switch err := refuse(netip.AddrPortFrom(addr, b.Port)); {
+		var err error
+		for _, port := range b.Ports() {
+			err = cmp.Or(err, refuse(netip.AddrPortFrom(addr, port)))
+		}
+		switch {
 		case err != nil:
 			why = cmp.Or(why, err.Error())
 		case slices.ContainsFunc(o.Servers, func(s spec.OutsideServer) bool { return keyOf(s) == key{backend, addr} }):

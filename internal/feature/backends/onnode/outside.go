@@ -35,7 +35,7 @@ type Watcher struct {
 	cfg Config
 
 	mu       sync.Mutex
-	services []*spec.Service           // of the last View, those with servers
+	services []*spec.Service           // of the last View, those whose servers this node connects to
 	told     map[netip.AddrPort]string // the leader's verdicts in that View
 }
 
@@ -46,23 +46,26 @@ func New(cfg Config) *Watcher {
 
 // Follow implements dataplane.Checks.
 func (w *Watcher) Follow(v *spec.View) {
-	services := v.AllServices().With(spec.Backed)
+	services := slices.DeleteFunc(slices.Clone(v.AllServices().With(spec.Backed)), func(s *spec.Service) bool {
+		return !backends.Connects(s, v.Self)
+	})
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.cfg.Dial == nil || len(services)+len(w.services) == 0 {
 		return
 	}
-	want, told := map[netip.AddrPort]time.Duration{}, map[netip.AddrPort]string{}
+	want, told := backends.Paces{}, map[netip.AddrPort]string{}
 	for _, s := range services {
-		every := backends.IntervalFor(checkers(w.cfg.Assignment(), s))
+		least := backends.IntervalFor(checkers(w.cfg.Assignment(), s))
 		for _, server := range s.Outside.Servers {
-			if at := server.At(); len(backends.StandIns(v, server)) > 0 {
-				want[at], told[at] = max(want[at], every), server.Health
+			if at, every := backends.CheckOf(&s.Spec, server); every > 0 && len(backends.StandIns(v, server)) > 0 {
+				want.Add(at, backends.Pace{Every: max(every, least), Spread: least > backends.Interval})
+				told[at] = server.Health
 			}
 		}
 	}
 	for at, health := range told {
-		if want[at] > backends.Interval && health != w.told[at] {
+		if want[at].Spread && health != w.told[at] {
 			w.Forget(at) // the leader checks more often, so its news is the latest
 		}
 	}
@@ -72,7 +75,7 @@ func (w *Watcher) Follow(v *spec.View) {
 
 // checkers returns how many nodes have one of a service's networks, at most.
 func checkers(a *assignment.Assignment, s *spec.Service) (nodes int) {
-	if !a.IsLarge() {
+	if !a.IsLarge() || len(s.Spec.BackendConstraints) > 0 {
 		return 0 // too few to matter
 	}
 	everywhere := a.AllServices().With(spec.Exposed)
@@ -104,11 +107,17 @@ func (w *Watcher) Applied(ctx context.Context, applied func(context.Context) err
 func (w *Watcher) Report(req *shoalv1.ReportRequest) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	faults := 0
+	faults, missed := 0, map[string]string{}
 	for _, s := range w.services {
 		for _, server := range s.Outside.Servers {
-			at := server.At().String()
-			switch v, checked := w.Verdict(server.At()); {
+			target, every := backends.CheckOf(&s.Spec, server)
+			v, checked := w.Verdict(target)
+			at := target.String()
+			if checked && !v.Up && len(s.Spec.BackendConstraints) > 0 {
+				missed[at] = v.Why
+			}
+			switch {
+			case every == 0:
 			case v.Up:
 				req.ReachedBackends = append(req.ReachedBackends, at)
 			case checked && server.Health == spec.BackendUp && server.Leaving == "" && faults < maxFaults:
@@ -118,5 +127,8 @@ func (w *Watcher) Report(req *shoalv1.ReportRequest) {
 					Cause:   api.Cause(cause.New(cause.BackendDown, cause.Address, at))})
 			}
 		}
+	}
+	if len(missed) > 0 {
+		req.MissedBackends = missed
 	}
 }

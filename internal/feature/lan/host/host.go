@@ -2,13 +2,13 @@
 package host
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
@@ -25,6 +25,10 @@ type Kernel struct {
 	instance string
 	// held keeps the namespaces of tasks open, so that their devices can be removed after their names are.
 	held map[string]*space
+
+	mu      sync.Mutex
+	changes nl.DeviceWatch
+	host    *lan.Host // as last read; nil: not known
 }
 
 // space is a task's namespace.
@@ -44,6 +48,9 @@ func (k *Kernel) Close() {
 	for name := range k.held {
 		k.letGo(name)
 	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.changes.Close()
 }
 
 // Cleanup removes all devices.
@@ -185,7 +192,7 @@ func (k *Kernel) Announce(at lan.Place, addrs []netip.Addr) error {
 	}
 	for _, a := range addrs {
 		for _, f := range (announce.Device{MAC: l.Attrs().HardwareAddr}).Announce(a) {
-			to := &unix.SockaddrLinklayer{Protocol: networkOrder(f.Type), Ifindex: l.Attrs().Index, Halen: uint8(len(f.Peer))}
+			to := &unix.SockaddrLinklayer{Protocol: nl.NetworkOrder(f.Type), Ifindex: l.Attrs().Index, Halen: uint8(len(f.Peer))}
 			copy(to.Addr[:], f.Peer)
 			if err := unix.Sendto(s.socket, f.Payload, 0, to); err != nil {
 				return fmt.Errorf("announce %s: %w", a, err)
@@ -193,8 +200,4 @@ func (k *Kernel) Announce(at lan.Place, addrs []netip.Addr) error {
 		}
 	}
 	return nil
-}
-
-func networkOrder(x uint16) uint16 {
-	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, x))
 }

@@ -55,6 +55,30 @@ func (k *Kernel) Put(at lan.Place, want lan.Link) error {
 	return err
 }
 
+var _ lan.Neighbours = (*Kernel)(nil)
+
+// AddNeighs implements lan.Neighbours.
+func (k *Kernel) AddNeighs(at lan.Place, neighs map[netip.Addr]string) error {
+	h, err := k.handle(at.Netns)
+	if err != nil {
+		return err
+	}
+	l, err := k.find(h, at)
+	if err != nil || l == nil {
+		return err
+	}
+	return addNeighs(h, l.Attrs().Index, neighs)
+}
+
+func addNeighs(h *netlink.Handle, index int, neighs map[netip.Addr]string) error {
+	for a, mac := range neighs {
+		if err := h.NeighSet(neigh(index, a, mac)); err != nil {
+			return fmt.Errorf("neighbour %s: %w", a, err)
+		}
+	}
+	return nil
+}
+
 // create makes a device under a temporary name, because older kernels look for the name in the parent's namespace.
 func (k *Kernel) create(h *netlink.Handle, at lan.Place, m mark) (netlink.Link, error) {
 	parent, err := netlink.LinkByName(m.Parent)
@@ -181,10 +205,8 @@ func fill(h *netlink.Handle, l netlink.Link, want lan.Link) error {
 			return fmt.Errorf("address %s: %w", p, err)
 		}
 	}
-	for a, mac := range want.Neighs {
-		if err := h.NeighSet(neigh(index, a, mac)); err != nil {
-			return fmt.Errorf("neighbour %s: %w", a, err)
-		}
+	if err := addNeighs(h, index, want.Neighs); err != nil {
+		return err
 	}
 	for _, r := range want.Routes {
 		if err := h.RouteReplace(route(index, r)); err != nil {

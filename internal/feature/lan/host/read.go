@@ -57,13 +57,36 @@ func canBeParent(l netlink.Link, all map[int]netlink.Link) bool {
 	if master := all[a.MasterIndex]; master != nil && master.Type() != "vrf" {
 		return false
 	}
+	return a.EncapType == "ether" && len(a.HardwareAddr) == 6 && !isInner(a) && spec.IsDeviceName(a.Name)
+}
+
+// isFloating reports whether an address may be one that moves between nodes. Each move would be stored.
+func isFloating(p netip.Prefix, on netlink.Link) bool {
+	return p.IsSingleIP() && on.Attrs().EncapType == "ether"
+}
+
+// isInner reports whether a device is Shoal's, or a container runtime's.
+func isInner(a *netlink.LinkAttrs) bool {
 	ours := strings.HasPrefix(a.Alias, "shoal") || slices.ContainsFunc([]string{reserved.DevEgress, reserved.DevTemp, reserved.DevLAN,
 		reserved.DevRelay, reserved.DevRouted}, func(prefix string) bool { return strings.HasPrefix(a.Name, prefix) })
-	return a.EncapType == "ether" && len(a.HardwareAddr) == 6 && !ours && spec.IsDeviceName(a.Name) && !ofContainers.MatchString(a.Name)
+	return ours || a.Name == reserved.DevMesh || ofContainers.MatchString(a.Name)
 }
 
 // Host implements lan.Kernel.
-func (*Kernel) Host() (out lan.Host, _ error) {
+func (k *Kernel) Host() (lan.Host, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.changes.Changed() || k.host == nil {
+		h, err := readHost()
+		if k.host = nil; err != nil {
+			return h, err
+		}
+		k.host = &h
+	}
+	return *k.host, nil
+}
+
+func readHost() (out lan.Host, _ error) {
 	links, err := nl.Dump(netlink.LinkList)
 	if err != nil {
 		return out, fmt.Errorf("list devices: %w", err)
@@ -81,8 +104,12 @@ func (*Kernel) Host() (out lan.Host, _ error) {
 		out.Addrs = append(out.Addrs, p.Addr())
 		if p.Addr().Is4() || a.Flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_TEMPORARY) == 0 { // the others can't be a route's source for long
 			on[a.LinkIndex] = append(on[a.LinkIndex], p)
+			if l := byIndex[a.LinkIndex]; l != nil && p.Addr().IsGlobalUnicast() && !isInner(l.Attrs()) && !isFloating(p, l) {
+				out.Own = append(out.Own, p)
+			}
 		}
 	}
+	slices.SortFunc(out.Own, netip.Prefix.Compare)
 	for _, l := range links {
 		const linked = unix.IFF_UP | unix.IFF_LOWER_UP
 		if a := l.Attrs(); canBeParent(l, byIndex) {
@@ -132,7 +159,7 @@ func contents(h *netlink.Handle, l netlink.Link) (out lan.Link, _ error) {
 		return out, err
 	}
 	for _, a := range addrs {
-		if p := prefixOf(a.IPNet); p.Addr().Is4() || !p.Addr().IsLinkLocalUnicast() {
+		if p := prefixOf(a.IPNet); p.Addr().Is4() || !p.Addr().IsLinkLocalUnicast() && a.Flags&unix.IFA_F_PERMANENT != 0 {
 			out.Addrs = append(out.Addrs, p)
 		}
 	}

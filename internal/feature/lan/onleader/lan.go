@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/netip"
 	"strconv"
 
 	"connectrpc.com/connect"
@@ -12,6 +13,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -45,6 +47,11 @@ func (s *LANs) Store(ctx context.Context, node string, r *shoalv1.LANReport) err
 	for _, t := range r.GetTaken()[:min(len(r.GetTaken()), maxTaken)] {
 		if a, err := api.Addrs("address", []string{t.GetAddr()}); err == nil && spec.IsID(t.GetTask()) {
 			cmd.Taken = append(cmd.Taken, state.TakenAddress{Task: t.GetTask(), Addr: a[0].WithZone("")})
+		}
+	}
+	for _, text := range r.GetAddrs()[:min(len(r.GetAddrs()), spec.MaxNodeAddrs)] {
+		if p, err := netip.ParsePrefix(text); err == nil && s.h.Level() >= levels.Surroundings {
+			cmd.Addrs = append(cmd.Addrs, p)
 		}
 	}
 	news := false

@@ -5,6 +5,7 @@ package onnode
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -37,6 +38,7 @@ type Watcher struct {
 	mu      sync.Mutex
 	known   bool
 	devices []device
+	addrs   []netip.Prefix
 	faults  []lan.Wait
 }
 
@@ -54,7 +56,7 @@ func New(cfg Config) *Watcher {
 
 // Run looks at the devices until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
-	for w.cfg.Kernel != nil && sleep.For(ctx, lookEvery) {
+	for w.cfg.Kernel != nil && sleep.Beat(ctx, lookEvery) {
 		if w.look(time.Now()) {
 			w.cfg.Changed()
 		}
@@ -83,7 +85,9 @@ func (w *Watcher) look(now time.Time) (changed bool) {
 	}
 	next = next[:min(len(next), spec.MaxDevices)]
 	changed = !slices.EqualFunc(next, w.devices, func(a, b device) bool { return a.Equal(b.Device) })
-	w.known, w.devices = true, next
+	addrs := h.Own[:min(len(h.Own), spec.MaxNodeAddrs)]
+	changed = changed || !slices.Equal(addrs, w.addrs)
+	w.known, w.devices, w.addrs = true, next, addrs
 	return changed
 }
 
@@ -99,7 +103,7 @@ func (w *Watcher) Passed() {
 	}
 }
 
-// Report adds the devices and the taken addresses to a report.
+// Report adds the devices, their addresses and the taken addresses to a report.
 func (w *Watcher) Report(req *shoalv1.ReportRequest) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -107,6 +111,9 @@ func (w *Watcher) Report(req *shoalv1.ReportRequest) {
 		return
 	}
 	req.Lan = &shoalv1.LANReport{}
+	for _, p := range w.addrs {
+		req.Lan.Addrs = append(req.Lan.Addrs, p.String())
+	}
 	for _, d := range w.devices {
 		out := &shoalv1.LANReport_Device{Name: d.Name}
 		for _, p := range d.Subnets {

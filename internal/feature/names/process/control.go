@@ -19,10 +19,10 @@ import (
 
 const (
 	// lookEvery is the time between two checks of whether a process without an agent is still needed.
-	lookEvery = 500 * time.Millisecond
+	lookEvery = time.Second
 	// olderLooks is how many checks in a row must find an older agent. Such an agent reads the tasks' sockets itself,
 	// but only after up to 3 s.
-	olderLooks = 6
+	olderLooks = 3
 )
 
 // control does what agents ask of a name server.
@@ -69,7 +69,7 @@ func serve(ln *net.UnixListener, host *names.Host, identity string, olderAgent f
 
 // awaitEnd returns when the process is retired, or no longer needed.
 func (c *control) awaitEnd(serving context.Context, olderAgent func() bool) {
-	for older := 0; older < olderLooks && sleep.For(serving, lookEvery); {
+	for older := 0; older < olderLooks && sleep.Beat(serving, lookEvery); {
 		c.mu.Lock()
 		alone, idle := c.agents == 0, len(c.inodes) == 0
 		c.mu.Unlock()

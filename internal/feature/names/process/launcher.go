@@ -79,7 +79,7 @@ func (l Launcher) Cleanup() error {
 
 // Claim shows the processes that this agent knows of them, until release is called.
 func (l Launcher) Claim() (release func(), err error) {
-	if err := os.MkdirAll(l.kind.RunDir, 0o700); err != nil {
+	if err := l.kind.MakeDir(); err != nil {
 		return nil, fmt.Errorf("directory of the name server: %w", err)
 	}
 	dir, err := os.Open(l.kind.RunDir)
