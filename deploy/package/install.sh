@@ -32,6 +32,8 @@ if [ "${1:-}" = --uninstall ]; then
     rm -f "$dest$prefix/bin/shoal" "$dest/opt/cni/bin/shoal-cni" "$unit" "$behind_mask" "$dest$prefix/share/man/man1"/shoal*.1.gz \
         "$dest$prefix/share/bash-completion/completions/shoal" "$dest/usr/lib/sysctl.d/30-shoal.conf" \
         "$dest/usr/lib/modules-load.d/shoal.conf" "$dest/etc/needrestart/conf.d/shoal.conf" "$dest/usr/lib/NetworkManager/conf.d/30-shoal.conf"
+    for program in address/*; do rm -f "$dest$prefix/share/shoal/$program"; done
+    rmdir "$dest$prefix/share/shoal/address" "$dest$prefix/share/shoal" 2>/dev/null || true
     if [ -n "$systemd" ]; then systemctl daemon-reload; fi
     exit 0
 fi
@@ -50,7 +52,8 @@ install -D -m 644 modules-load.conf "$dest/usr/lib/modules-load.d/shoal.conf"
 install -D -m 644 needrestart.conf "$dest/etc/needrestart/conf.d/shoal.conf"
 install -D -m 644 networkmanager.conf "$dest/usr/lib/NetworkManager/conf.d/30-shoal.conf"
 install -D -m 644 completion/shoal "$dest$prefix/share/bash-completion/completions/shoal"
-install -d "$dest$prefix/share/man/man1"
+install -d "$dest$prefix/share/man/man1" "$dest$prefix/share/shoal/address"
+install -m 755 address/* "$dest$prefix/share/shoal/address/"
 install -m 644 man/*.1.gz "$dest$prefix/share/man/man1/"
 [ -z "$dest" ] || exit 0
 getent group shoal >/dev/null || groupadd --system shoal

@@ -27,6 +27,7 @@ contents:
   - {src: bin/package/stage/shoal.default, dst: /etc/default/shoal, type: config|noreplace, file_info: {mode: 0644}}
   - {src: bin/package/stage/needrestart.conf, dst: /etc/needrestart/conf.d/shoal.conf, type: config|noreplace, file_info: {mode: 0644}}
   - {src: bin/package/stage/networkmanager.conf, dst: /usr/lib/NetworkManager/conf.d/30-shoal.conf, file_info: {mode: 0644}}
+  - {src: bin/package/stage/address/*, dst: /usr/share/shoal/address/, file_info: {mode: 0755}}
   - {src: bin/package/stage/unit.sh, dst: /usr/share/shoal/unit.sh, file_info: {mode: 0644}}
   - {src: bin/package/stage/sysctl.conf, dst: /usr/lib/sysctl.d/30-shoal.conf, file_info: {mode: 0644}}
   - {src: bin/package/stage/modules-load.conf, dst: /usr/lib/modules-load.d/shoal.conf, file_info: {mode: 0644}}

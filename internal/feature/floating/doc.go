@@ -11,7 +11,7 @@
 // Elsewhere: spec/address.go, api/address.go, control/state/address.go, ingress/nft/floating.go,
 // cmd/shoal/internal/addresscmd, integration/holder_test.go.
 //
-// Feature level: 11.
+// Feature level: 11 and 23.
 //
 // Manual: docs/addresses.md.
 package floating

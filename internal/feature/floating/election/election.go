@@ -1,6 +1,9 @@
 package election
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Mode is how clients find an address.
 type Mode uint8
@@ -68,6 +71,9 @@ type Memory struct {
 	Moves  uint64 `json:"moves,omitempty"`
 	// Unsettled tells that the last announcement may not have been the holder's.
 	Unsettled bool `json:"unsettled,omitempty"`
+	// Former has the IDs of the former holders, with spaces between them. ServesUntil is when this node stops being one.
+	Former      string    `json:"former,omitempty"`
+	ServesUntil time.Time `json:"serves_until,omitzero"`
 }
 
 // Config identifies an Election.
@@ -100,6 +106,8 @@ type Election struct {
 	foreign foreign
 	proofs  map[string]time.Time // when each node's machine last showed that it lives, by more than an answer
 
+	formers map[string]formerHolder
+
 	fitness
 	tenure
 	speech
@@ -112,22 +120,35 @@ type Election struct {
 
 // New returns an Election that continues where an earlier agent has left off.
 func New(cfg Config, m Memory, now time.Time) *Election {
-	e := &Election{cfg: cfg, peers: map[string]*peer{}, proofs: map[string]time.Time{}, term: m.Term, began: now, holder: m.Holder, holderSeen: now}
+	e := &Election{cfg: cfg, peers: map[string]*peer{}, proofs: map[string]time.Time{}, formers: map[string]formerHolder{},
+		term: m.Term, began: now, holder: m.Holder, holderSeen: now}
 	e.self = candidate{Status: Status{Moves: m.Moves}, id: cfg.Self, lot: lot(cfg.Seed, cfg.Self)}
 	if e.unsettled = m.Unsettled; m.Holder == cfg.Self {
 		e.self.Stage, e.self.Term, e.announce, e.unsettled = Holding, m.Term, m.Unsettled, false
 	}
+	e.recallFormer(now, m)
 	return e
 }
 
 // Memory returns what the next agent should start from.
 func (e *Election) Memory() Memory {
 	pending := e.cfg.Mode != Link && e.self.Stage.claims() && (e.announce || e.announcing || e.contested)
-	return Memory{Holder: e.holder, Term: e.status().Term, Moves: e.self.Moves, Unsettled: e.unsettled || pending}
+	return Memory{Holder: e.holder, Term: e.status().Term, Moves: e.self.Moves, Unsettled: e.unsettled || pending,
+		Former: strings.Join(e.Former(), " "), ServesUntil: e.former}
 }
 
 // Holder returns the ID of the node that holds the address, or "" if none is known.
 func (e *Election) Holder() string { return e.holder }
+
+// Moves returns how many of the moves that were asked for have ended. The last one hasn't while a successor's command runs.
+func (e *Election) Moves() uint64 {
+	for _, p := range e.peers {
+		if p.Stage == Claiming && e.self.Stage == Holding {
+			return max(e.self.Moves, 1) - 1
+		}
+	}
+	return e.self.Moves
+}
 
 // Stage returns this node's stage.
 func (e *Election) Stage() Stage { return e.self.Stage }

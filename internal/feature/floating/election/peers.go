@@ -3,7 +3,6 @@ package election
 import (
 	"cmp"
 	"maps"
-	"slices"
 	"time"
 )
 
@@ -14,7 +13,6 @@ type peer struct {
 	onLink   time.Time // when it was last heard on the address's link
 	linkOnly time.Time // since when it has been heard nowhere else
 	replicas time.Time // since when it has had a replica
-	former   time.Time // since when it has been a former holder
 	skipped  time.Time // until then it isn't named as the successor
 }
 
@@ -44,7 +42,7 @@ func (e *Election) Hear(now time.Time, node string, s Status, onLink bool) {
 	}
 	p.Status, p.heard, e.heard, e.proofs[node] = s, now, now, now
 	since(&p.replicas, now, s.Replicas > 0)
-	since(&p.former, now, s.Former)
+	e.hearFormer(now, node, s.Former)
 	since(&p.linkOnly, now, onLink)
 	if onLink {
 		p.onLink = now
@@ -117,26 +115,6 @@ func (e *Election) Foreign() (mac, node string) {
 	return e.foreign.mac, e.foreign.node
 }
 
-// Former returns the IDs of the nodes that gave the address away in good order and still serve its connections, the
-// most recent first.
-func (e *Election) Former() (ids []string) {
-	left := map[string]time.Time{}
-	if e.status().Former {
-		left[e.self.id] = e.former.Add(-formerTime)
-	}
-	for id, p := range e.peers {
-		if p.Former {
-			left[id] = p.former
-		}
-	}
-	delete(left, e.holder)
-	for id := range left {
-		ids = append(ids, id)
-	}
-	slices.SortFunc(ids, func(a, b string) int { return cmp.Or(left[b].Compare(left[a]), cmp.Compare(a, b)) })
-	return ids
-}
-
 // forget drops the nodes that have become silent.
 func (e *Election) forget(now time.Time) {
 	if now.Sub(e.foreign.last) > 2*checkEvery+pulse {
@@ -145,6 +123,7 @@ func (e *Election) forget(now time.Time) {
 	if len(e.proofs) > 2*speakers+len(e.peers) {
 		maps.DeleteFunc(e.proofs, func(_ string, at time.Time) bool { return now.Sub(at) > Lease })
 	}
+	maps.DeleteFunc(e.formers, func(_ string, f formerHolder) bool { return now.Sub(f.heard) > Lease })
 	for id, p := range e.peers {
 		if now.Sub(p.heard) < gone {
 			continue

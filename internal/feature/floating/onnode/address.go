@@ -28,11 +28,12 @@ type address struct {
 	packets  uint64 // of the link, that the election knows of
 	fault    fault  // of the kernel
 
-	doubted string           // ID of a node whose machine is to be probed
-	proxy   *address         // whose probes stand for this one's; nil: its own do
-	heard   map[string]stamp // by node ID
-	command command
-	shown   state
+	doubted    string           // ID of a node whose machine is to be probed
+	proxy      *address         // whose probes stand for this one's; nil: its own do
+	heard      map[string]stamp // by node ID
+	command    command
+	translated netip.Addr // the node's own address at which its packets arrive; zero: they aren't translated
+	shown      state
 }
 
 func modeOf(a spec.Address) election.Mode {
@@ -63,6 +64,9 @@ func (k *Keeper) follow(now time.Time) {
 				memory.Holder = "" // nobody has announced it in the new way
 			}
 			a = &address{mode: cfg.Mode, election: election.New(cfg, memory, now), heard: map[string]stamp{}}
+			if a.mode == election.Command {
+				a.translated = k.memory.Translated[s.ID]
+			}
 		}
 		a.Address, k.addresses[s.ID] = s, a
 		for _, ip := range s.Addrs {

@@ -1,10 +1,14 @@
 package onnode
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -14,7 +18,6 @@ import (
 )
 
 const (
-	commandTime  = 20 * time.Second // for all tries together
 	commandTries = 3
 	commandPause = 500 * time.Millisecond // between two tries
 	failureShown = 10 * time.Minute       // for which doctor shows a failure on a node that no longer tries
@@ -53,8 +56,15 @@ func (k *Keeper) runCommand(ctx context.Context, a *address) {
 		argv = append(argv, ip.String())
 	}
 	env := environment(a.Address, k.cfg.Node, assigned.NodeName(k.cfg.Node))
+	limit := commandTime(a.Address)
+	translates := func(own netip.Addr) {
+		select {
+		case k.events <- func(time.Time) { a.translated = own }:
+		case <-running.Done():
+		}
+	}
 	k.workers.Go(func() {
-		err := retry(running, argv, env)
+		err := retry(running, limit, argv, env, translates)
 		done := func(now time.Time) {
 			if c.runs == run {
 				k.commandEnded(ctx, a, err, now)
@@ -97,11 +107,11 @@ func environment(a spec.Address, id, name string) []string {
 }
 
 // retry runs a program until it succeeds, or until its tries or its time are used up.
-func retry(ctx context.Context, argv, env []string) error {
-	ctx, cancel := context.WithTimeout(ctx, commandTime)
+func retry(ctx context.Context, limit time.Duration, argv, env []string, translates func(netip.Addr)) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for try := 1; ; try++ {
-		var output tail
+		output := tail{translates: translates}
 		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 		cmd.Env, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = env, &output, &output, commandPause
 		// Its children end with it: one that went on could move the address away from the next holder.
@@ -112,7 +122,7 @@ func retry(ctx context.Context, argv, env []string) error {
 			return nil
 		}
 		if ctx.Err() != nil {
-			err = fmt.Errorf("timed out after %s", commandTime)
+			err = fmt.Errorf("timed out after %s, which 'shoal address update --command-timeout' changes", limit)
 		}
 		if try == commandTries || !sleep.For(ctx, commandPause) {
 			return fmt.Errorf("%s: %w%s", argv[0], err, &output)
@@ -120,12 +130,28 @@ func retry(ctx context.Context, argv, env []string) error {
 	}
 }
 
-// tail keeps the end of a program's output.
-type tail struct{ b []byte }
+func commandTime(a spec.Address) time.Duration {
+	return cmp.Or(a.CommandTimeout, spec.DefaultCommandTimeout)
+}
+
+// localLine is how a program tells the node's own address that the provider translates the floating one to.
+var localLine = regexp.MustCompile(`(?m)^SHOAL_LOCAL_ADDRESS=(\S+)\r?\n`)
+
+// tail keeps the end of a program's output, and passes on the address of a localLine at once.
+type tail struct {
+	b          []byte
+	translates func(netip.Addr)
+}
 
 // Write implements io.Writer.
 func (t *tail) Write(b []byte) (int, error) {
 	t.b = append(t.b, b...)
+	if at := localLine.FindSubmatchIndex(t.b); at != nil {
+		if own, err := spec.ParseAddr(string(t.b[at[2]:at[3]])); err == nil && own.IsGlobalUnicast() {
+			t.translates(own)
+			t.b = slices.Delete(t.b, at[0], at[1])
+		}
+	}
 	t.b = t.b[max(0, len(t.b)-maxOutput):]
 	return len(b), nil
 }

@@ -211,7 +211,7 @@ func TestOnlyNewMessagesOfNodesCount(t *testing.T) {
 func TestCommandIsRetried(t *testing.T) {
 	count := filepath.Join(t.TempDir(), "count")
 	run := func(ctx context.Context, script string) error {
-		return retry(ctx, []string{"sh", "-c", script, count}, os.Environ())
+		return retry(ctx, time.Minute, []string{"sh", "-c", script, count}, os.Environ(), nil)
 	}
 	if err := run(t.Context(), `echo >> $0; [ $(wc -l < $0) = 3 ]`); err != nil {
 		t.Errorf("a command that succeeds at its third try: %v", err)

@@ -24,7 +24,7 @@ import (
 const (
 	wireWait  = 5 * time.Second  // for the data planes of a new agent
 	lagWait   = time.Second      // for them to apply a change of a holder
-	yieldWait = 40 * time.Second // for successors, whose commands may be slow
+	yieldWait = 20 * time.Second // for successors, beside the time for their commands
 	maxEvents = 4096             // that wait for the loop; more are lost, as packets may be
 )
 
@@ -109,7 +109,7 @@ func New(cfg Config) *Keeper {
 // Follow writes the holders into a new View, and has the elections take up what the View changes.
 func (k *Keeper) Follow(v *spec.View) {
 	s := k.snapshot.Load()
-	v.Holders, v.Former = s.holders, s.former
+	v.Holders, v.Former, v.Translated = s.holders, s.former, s.translated
 	if len(v.Addresses) > 0 {
 		wake.Up(k.wake)
 	}
@@ -225,7 +225,13 @@ func (k *Keeper) tellPlanes(ctx context.Context) {
 // called.
 func (k *Keeper) Yield(ctx context.Context) (resume func()) {
 	k.yielding.Add(1)
-	ctx, cancel := context.WithTimeout(ctx, yieldWait)
+	longest := spec.DefaultCommandTimeout
+	if a := k.cfg.Assignment(); a != nil {
+		for _, address := range a.Addresses {
+			longest = max(longest, commandTime(address))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, yieldWait+longest)
 	defer cancel()
 	for k.snapshot.Load().busy && sleep.For(ctx, election.Tick) {
 	}

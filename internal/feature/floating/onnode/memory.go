@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"net/netip"
 	"os"
 
 	"github.com/shoalnet/shoal/internal/base/durable"
@@ -14,8 +15,9 @@ import (
 // memory is the content of Machine.File. Without it, a new agent would drop the outgoing connections that leave by
 // other nodes until it has heard the holders.
 type memory struct {
-	Addresses map[string]election.Memory `json:"addresses,omitempty"` // by ID
-	Owners    map[string]string          `json:"owners,omitempty"`    // node IDs by MAC address
+	Addresses  map[string]election.Memory `json:"addresses,omitempty"`  // by ID
+	Owners     map[string]string          `json:"owners,omitempty"`     // node IDs by MAC address
+	Translated map[string]netip.Addr      `json:"translated,omitempty"` // as in spec.View
 }
 
 // load starts from the last agent's memory. The elections find their holders without it, too.
@@ -30,9 +32,9 @@ func (k *Keeper) load() {
 	}
 	k.owners = map[string]string{}
 	maps.Copy(k.owners, k.memory.Owners)
-	s := &snapshot{}
+	s := &snapshot{translated: k.memory.Translated}
 	for id, m := range k.memory.Addresses {
-		s.setHolder(id, m.Holder)
+		s.setHolders(id, m.Holder, m.Former)
 	}
 	k.snapshot.Store(s)
 }
@@ -41,12 +43,15 @@ func (k *Keeper) load() {
 func (k *Keeper) save() {
 	now := make(map[string]election.Memory, len(k.addresses))
 	for id, a := range k.addresses {
-		now[id] = a.election.Memory()
+		m := a.election.Memory()
+		m.Former = a.shown.former // none with a command
+		now[id] = m
 	}
-	if maps.Equal(now, k.memory.Addresses) && maps.Equal(k.owners, k.memory.Owners) {
+	translated := k.snapshot.Load().translated
+	if maps.Equal(now, k.memory.Addresses) && maps.Equal(k.owners, k.memory.Owners) && maps.Equal(translated, k.memory.Translated) {
 		return
 	}
-	if k.memory = (memory{Addresses: now, Owners: maps.Clone(k.owners)}); k.cfg.File == "" {
+	if k.memory = (memory{Addresses: now, Owners: maps.Clone(k.owners), Translated: translated}); k.cfg.File == "" {
 		return
 	}
 	b, _ := json.Marshal(k.memory) // it has only plain values

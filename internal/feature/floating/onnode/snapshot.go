@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -13,21 +15,24 @@ import (
 
 // snapshot is what the other parts of the agent read. It is never changed.
 type snapshot struct {
-	states  []state // in the order of the assignment
-	holders map[string]string
-	former  map[string][]string
-	busy    bool   // the node claims an address, or its kernel has one
-	stuck   string // why an address can't be removed
+	states     []state // in the order of the assignment
+	holders    map[string]string
+	former     map[string][]string
+	translated map[string]netip.Addr
+	busy       bool   // the node claims an address, or its kernel has one
+	stuck      string // why an address can't be removed
 }
 
-func (s *snapshot) setHolder(address, node string) {
-	if node == "" {
-		return
-	}
+func (s *snapshot) setHolders(address, holder, former string) {
 	if s.holders == nil {
-		s.holders = map[string]string{}
+		s.holders, s.former = map[string]string{}, map[string][]string{}
 	}
-	s.holders[address] = node
+	if holder != "" {
+		s.holders[address] = holder
+	}
+	if former != "" {
+		s.former[address] = strings.Fields(former)
+	}
 }
 
 // state is a node's part in one address.
@@ -50,7 +55,7 @@ func (k *Keeper) stateOf(a *address) state {
 	e := a.election
 	f := e.Fitness()
 	s := state{
-		id: a.ID, name: a.Name, holder: e.Holder(), moves: e.Memory().Moves,
+		id: a.ID, name: a.Name, holder: e.Holder(), moves: e.Moves(),
 		held:      a.out.Have && a.in.Present && (a.mode == election.Route || e.Stage() == election.Holding),
 		takeovers: a.shown.takeovers, failures: a.command.failures,
 	}
@@ -104,7 +109,7 @@ func anyChanged(stepped []*address) bool {
 // publish makes a snapshot, and tells the data plane and the leader of changes.
 func (k *Keeper) publish(ctx context.Context) {
 	was := k.snapshot.Load()
-	s := &snapshot{busy: len(k.kernel.Placed) > 0}
+	s := &snapshot{busy: len(k.kernel.Placed) > 0, translated: map[string]netip.Addr{}}
 	if k.kernel.stuck != nil {
 		s.stuck = k.kernel.stuck.Error()
 	}
@@ -113,18 +118,16 @@ func (k *Keeper) publish(ctx context.Context) {
 		a := k.addresses[assigned.ID]
 		now := k.stateOf(a)
 		k.logChange(a.shown, now)
-		moved = moved || now.holder != was.holders[a.ID] || now.former != a.shown.former
+		moved = moved || now.holder != was.holders[a.ID] || now.former != strings.Join(was.former[a.ID], " ")
 		a.shown, s.states = now, append(s.states, now)
 		s.busy = s.busy || a.election.Stage() != election.Standby
-		if s.setHolder(a.ID, now.holder); now.former != "" {
-			if s.former == nil {
-				s.former = map[string][]string{}
-			}
-			s.former[a.ID] = strings.Fields(now.former)
+		s.setHolders(a.ID, now.holder, now.former)
+		if a.translated.IsValid() && a.election.Stage() != election.Standby {
+			s.translated[a.ID] = a.translated
 		}
 	}
 	k.snapshot.Store(s)
-	if moved || len(s.holders) != len(was.holders) {
+	if moved || len(s.holders) != len(was.holders) || !maps.Equal(s.translated, was.translated) {
 		k.tellPlanes(ctx)
 	}
 	if !slices.Equal(s.states, was.states) {
