@@ -51,6 +51,18 @@ type Reader interface {
 	Refused(netns string) (map[netip.Addr]uint64, error)
 }
 
+// AnswerReader is a Reader that can also watch whether a task answers its TCP clients.
+type AnswerReader interface {
+	Answers(netns string) (Answers, error)
+}
+
+// Answers watches a task. It keeps the task's namespace until Close.
+type Answers interface {
+	// Sample reports whether the task has lately sent data to a client, and whether it has kept one waiting.
+	Sample() (answered, unanswered bool, err error)
+	Close()
+}
+
 // History is a node's counts of the last hour. The zero value is empty. A History can be stored
 // as JSON, and isn't safe for concurrent use.
 type History struct {

@@ -39,6 +39,15 @@ func (Reader) Task(netns string) (requests.Counts, error) {
 		Sent:     all["IpExt:OutOctets"] + all["Ip6OutOctets"] - all["Ip6OutMcastOctets"]}, err
 }
 
+// Answers implements requests.AnswerReader.
+func (Reader) Answers(netns string) (requests.Answers, error) {
+	a, err := nl.WatchAnswers(netns)
+	if err != nil {
+		return nil, err
+	}
+	return a, nil
+}
+
 // parse reads the counters that aren't 0. A line has a name and a value, or a group's names,
 // whose values are on the next line: see proc_net(5).
 func parse(text string, into map[string]uint64) {

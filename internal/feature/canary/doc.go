@@ -8,7 +8,7 @@
 // Elsewhere: spec/canary.go, api/canary.go, control/state/canary.go, control/state/canaryplan.go, vip/canary.go,
 // integration/canary_test.go.
 //
-// Feature level: 11.
+// Feature level: 11 and 23.
 //
 // Manual: docs/canaries.md.
 package canary

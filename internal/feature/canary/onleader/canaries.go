@@ -37,7 +37,7 @@ const judgeEvery = time.Second
 func (s *Canaries) Lead(ctx context.Context) {
 	var watcher Watcher
 	s.counts.Reset()
-	for last := time.Now(); sleep.For(ctx, judgeEvery); {
+	for last := time.Now(); sleep.Beat(ctx, judgeEvery); {
 		// Time in which this leader was stalled is no time in which it has watched.
 		passed, counts := min(time.Since(last), 3*judgeEvery).Round(time.Millisecond), s.counts.Take()
 		last, watcher.Waiting = time.Now(), s.counts.Waiting()

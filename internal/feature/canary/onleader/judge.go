@@ -59,8 +59,13 @@ func Judge(c Case) (verdict, reason string) {
 		return "", ""
 	}
 	// Accepted connections say nothing of a program that hangs.
+	oneWay := c.Old.Answered == 0 && c.Old.Unanswered > 0 // as with logs or metrics
 	switch requests := kinds[0]; {
-	case requests.new.total > requests.new.errors || requests.new.total+requests.old.total == 0:
+	case requests.new.total > requests.new.errors:
+	case requests.new.total+requests.old.total == 0 && (c.New.Answered > 0 || oneWay || c.Old.Answered+c.New.Unanswered == 0):
+	case requests.new.total == 0 && c.New.Answered == 0 && c.New.Unanswered > 0:
+		return spec.CanaryRolledBack, fmt.Sprintf("it has answered no connection: in %s it accepted %d, and sent nothing",
+			c.Watched.Round(time.Second), c.New.Connections)
 	case requests.new.total > 0:
 		return spec.CanaryRolledBack, fmt.Sprintf("it has answered no request well: after %s, %s", c.Auto, requests)
 	case requests.old.total < 100*fewSamples && c.Watched < longest*c.Auto:

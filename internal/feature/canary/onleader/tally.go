@@ -70,6 +70,7 @@ func (t *Tally) Add(node string, totals map[string]spec.CanaryCounts) {
 		var more spec.CanaryCounts
 		more.Requests, more.Errors = advance(&was.Requests, &was.Errors, now.Requests, now.Errors)
 		more.Connections, more.Refused = advance(&was.Connections, &was.Refused, now.Connections, now.Refused)
+		more.Answered, more.Unanswered = advance(&was.Answered, &was.Unanswered, now.Answered, now.Unanswered)
 		kept[task], t.grown[task] = was, t.grown[task].Plus(more)
 	}
 	t.last[node] = kept

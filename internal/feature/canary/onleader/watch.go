@@ -4,11 +4,15 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // storeEvery is how often the progress of a canary goes into the log. A new leader loses at most that much.
 const storeEvery = 3 * time.Second
+
+// lateReports is how old the traffic in a report can be.
+const lateReports = 3 * time.Second
 
 // Watcher follows the canaries for one leadership. The zero value is ready.
 type Watcher struct {
@@ -22,7 +26,8 @@ type watch struct {
 	round    uint64
 	progress spec.CanaryProgress
 	unstored time.Duration
-	ready    bool // it had its share and a running replica at the last step
+	shared   time.Duration // for how long it has had its share
+	ready    bool          // it had its share and a running replica at the last step
 }
 
 // Step adds the time that has passed and the counts of a [Tally] to all active canaries. It returns the commands that
@@ -53,6 +58,7 @@ func (x *watch) step(
 ) (cmd state.JudgeCanary, due bool) {
 	var oldWaiting, newWaiting uint64
 	c, p, replicas := v.Canary, &x.progress, s.CanaryReplicas(v.ID)
+	answered := p.Old.Answered
 	p.Old.Failures, p.New.Failures = c.Progress.Old.Failures, c.Progress.New.Failures
 	for _, t := range s.Tasks(state.TaskFilter{Service: v.ID, All: true}) {
 		switch {
@@ -62,6 +68,17 @@ func (x *watch) step(
 		case s.TaskRevision(t.ID) == c.Revision:
 			p.New, newWaiting = p.New.Plus(counts[t.ID]), newWaiting+waiting[t.ID]
 		}
+	}
+	// The first reports can have answers from before the share.
+	if x.shared += passed; c.Percent == 0 {
+		x.shared = 0
+	}
+	if x.shared <= lateReports {
+		p.Old.Answered = answered
+	}
+	// An older agent takes no samples, and its replicas would seem to be silent.
+	if s.Level() < levels.Door || len(s.NodesWhere(func(n *spec.Node) bool { return n.Level < levels.Door })) > 0 {
+		p.Old.Answered, p.Old.Unanswered, p.New.Answered, p.New.Unanswered = 0, 0, 0, 0
 	}
 	if c.Auto > 0 && replicas.Desired > 0 {
 		was := x.ready

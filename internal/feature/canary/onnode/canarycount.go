@@ -26,7 +26,8 @@ type Counter struct {
 	// Waiting returns how many of its requests have waited for a second, by the task's ID. It may be nil.
 	Waiting func() map[string]uint64
 
-	read time.Time
+	read    time.Time
+	answers answers
 }
 
 // Report adds the totals of all replicas of the services with an active canary. It lists those without traffic, too,
@@ -42,6 +43,8 @@ func (c *Counter) Report(req *shoalv1.ReportRequest) {
 			active[s.ID] = true
 		}
 	}
+	local := map[string]*shoalv1.CanaryCounts{} // by namespace
+	defer c.answers.add(c.Kernel, local)
 	if len(active) == 0 {
 		return
 	}
@@ -70,6 +73,7 @@ func (c *Counter) Report(req *shoalv1.ReportRequest) {
 		// The namespace is missing after the task's end. The leader takes zeros for no news.
 		if n, err := c.Kernel.Task(spec.TaskNetns(c.Instance, t)); err == nil {
 			out.Connections, out.Refused = n.Accepted, n.Reset+n.Dropped
+			local[spec.TaskNetns(c.Instance, t)] = out
 		}
 	}
 }
