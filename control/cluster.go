@@ -56,6 +56,9 @@ func (s *clusterCalls) UpdateCluster(
 		TaskHistory: in.TaskHistory, SnapshotEntries: in.GetSnapshotEntries(), TrailingEntries: in.GetTrailingEntries(),
 		Docker: in.GetDocker(), Updated: time.Now().UnixMilli(),
 	}}
+	if cmd.PlainTCP = req.Msg.PlainTcp; req.Msg.MeshIsolation != nil {
+		cmd.MeshIsolation = map[bool]string{true: spec.IsolationOn, false: spec.IsolationOff}[req.Msg.GetMeshIsolation()]
+	}
 	_, err := s.h.Propose(ctx, state.Command{UpdateCluster: cmd})
 	return connect.NewResponse(&shoalv1.UpdateClusterResponse{}), err
 }

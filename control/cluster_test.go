@@ -525,7 +525,9 @@ func TestRestart(t *testing.T) {
 // compact makes a snapshot and drops the log before it.
 func (n *simNode) compact() {
 	n.t.Helper()
-	err := n.mgr.raft.ReloadConfig(raft.ReloadableConfig{TrailingLogs: 1, SnapshotInterval: time.Hour, SnapshotThreshold: 1 << 20, HeartbeatTimeout: n.tune.Heartbeat, ElectionTimeout: n.tune.Election})
+	err := n.mgr.trans.timers.Reload(n.mgr.raft, func(c *raft.ReloadableConfig) {
+		c.TrailingLogs, c.SnapshotInterval, c.SnapshotThreshold = 1, time.Hour, 1<<20
+	})
 	if err != nil {
 		n.t.Fatal(err)
 	}

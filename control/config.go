@@ -18,8 +18,8 @@ import (
 
 // Tuning are a manager's timers; the zero value is for a LAN.
 type Tuning struct {
-	// Raft's: a follower that hears nothing for Heartbeat stands for election,
-	// which takes up to Election. 0: 750 ms each.
+	// Raft's: a follower whose leader is gone, and silent for Heartbeat, stands for election,
+	// which takes up to Election. 0: 750 ms each. A leader that is only slow gets longer.
 	Heartbeat, Election time.Duration
 	// Silence of a node before it is down: when gossip agrees, and regardless.
 	// 0: 3 s and 15 s.
@@ -40,8 +40,6 @@ func (t *Tuning) defaults() {
 			*d = v
 		}
 	}
-	// Long enough that a manager which is starved for half a second on a busy
-	// machine costs no election, short enough that a dead leader costs 1.5 s.
 	def(&t.Heartbeat, 750*time.Millisecond)
 	def(&t.Election, 750*time.Millisecond)
 	def(&t.DownAfter, liveness.Usual.DownAfter)
@@ -103,11 +101,11 @@ func raftAddress(n spec.Node) raft.ServerAddress {
 }
 
 // meshHeartbeat is Raft's timeouts and its leader's lease on a manager in the mesh. It outlasts two retransmissions at
-// a round trip of 200 ms. It isn't measured, because Raft can't change the lease while it runs. And it is shorter
+// a round trip of 200 ms. It is shorter
 // than the repair of a way, because an election replaces no task, while a long wait for one would end single writers.
 const meshHeartbeat = 2 * time.Second
 
-// raftTimers returns the timeouts of Raft for a manager at an address. A confirmed leadership still counts only for a
+// raftTimers returns the shortest timeouts of Raft for a manager at an address. A confirmed leadership still counts only for a
 // part of Heartbeat, because another manager may be outside of the mesh.
 func (t Tuning) raftTimers(self netip.Addr) (heartbeat, election, lease time.Duration) {
 	if !spec.InMesh(self) {

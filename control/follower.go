@@ -157,6 +157,7 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args 
 	}
 	sent := time.Now()
 	err := t.answered(resp, t.NetworkTransport.AppendEntries(id, named(id, to), args, resp))
+	t.timers.Called(id, len(args.Entries), time.Since(sent), err)
 	if err == nil && resp.Term <= args.Term {
 		t.followers.accepted(string(id), args.Term, sent)
 	}

@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -49,6 +50,8 @@ type ForwarderConfig struct {
 	Peer *peer.Peer
 	// Managers are control addresses to ask, HOST:PORT.
 	Managers func() []string
+	// NameAt returns the name of the node with a control address, or "". It may be nil.
+	NameAt func(addr string) string
 	// Wait is for how long a call waits for a leader to be found. 0: 10 s.
 	Wait time.Duration
 	// Patience returns how long to wait for a manager, or before the next try, instead of the usual
@@ -157,7 +160,12 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}()
 	case m == nil && f.worker() && !peer.Allowed(r.URL.Path, peer.Worker):
 		// The managers would say so, too.
-		managers := f.cfg.Managers()
+		managers := slices.Clone(f.cfg.Managers())
+		for i, addr := range managers {
+			if at, _ := netip.ParseAddrPort(addr); spec.InMesh(at.Addr()) && f.cfg.NameAt != nil { // nobody logs in there
+				managers[i] = cmp.Or(f.cfg.NameAt(addr), addr)
+			}
+		}
 		_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("this node is a worker, and this command needs a manager: run it on one of %s", strings.Join(managers, ", "))))
 		return
 	}

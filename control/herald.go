@@ -24,12 +24,12 @@ const (
 	heraldCalls = 32 // at a time
 )
 
-// A herald tells nodes of a large cluster who the new leader is. They are patient with the old one, so they take
-// seconds to look for another, and then all connect at once. The herald calls only the nodes whose assignments
-// change meanwhile, so that these come first.
+// A herald tells nodes who the new leader is. They are patient with the old one, so they take seconds to look for
+// another. In a large cluster the herald calls only the nodes whose assignments change meanwhile, so that these come first.
 type herald struct {
 	host       *leader.Host
 	peer       *peer.Peer
+	self       string // ID
 	addr       string // the leader's control address
 	since      uint64 // index at which the term began
 	largeAbove int
@@ -50,16 +50,15 @@ func (h *herald) Lead(ctx context.Context) {
 	var calls errgroup.Group
 	calls.SetLimit(heraldCalls)
 	defer func() { _ = calls.Wait() }()
-	called := map[string]bool{}
+	called := map[string]bool{h.self: true}
 	for sleep.For(ctx, planEvery) {
 		changed := h.host.Changed()
 		var due []spec.Node
 		h.host.Read(func(s *state.State) {
-			if s.Large(h.largeAbove) {
-				due = s.NodesWhere(func(n *spec.Node) bool {
-					return !called[n.ID] && n.Status == spec.NodeReady && s.UrgentIndex(n.ID) > h.since
-				})
-			}
+			large := s.Large(h.largeAbove)
+			due = s.NodesWhere(func(n *spec.Node) bool {
+				return !called[n.ID] && n.Status == spec.NodeReady && (!large && n.Version <= h.since || large && s.UrgentIndex(n.ID) > h.since)
+			})
 		})
 		for _, n := range due {
 			called[n.ID] = true

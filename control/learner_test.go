@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -146,9 +147,8 @@ func TestLearnerGetsSnapshot(t *testing.T) {
 	t.Parallel()
 	a := firstManager(t)
 	fill(t, a, 0, 3)
-	conf := a.mgr.raft.ReloadableConfig()
-	conf.TrailingLogs = 1
-	if err := errors.Join(a.mgr.raft.ReloadConfig(conf), a.mgr.raft.Snapshot().Error()); err != nil {
+	err := a.mgr.trans.timers.Reload(a.mgr.raft, func(c *raft.ReloadableConfig) { c.TrailingLogs = 1 })
+	if err := errors.Join(err, a.mgr.raft.Snapshot().Error()); err != nil {
 		t.Fatal(err)
 	}
 	b := currentNode(t, "node2")

@@ -82,12 +82,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m.trans.dialer.moved = cfg.Moved
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(cfg.Node.ID)
-	rc.HeartbeatTimeout, rc.ElectionTimeout, rc.LeaderLeaseTimeout = cfg.Tuning.raftTimers(cfg.Node.Addr)
-	// How late followers learn, with nothing else to be told, that an entry is
-	// committed. Only the leader answers anybody, and an entry of its own tells a
-	// follower of all before it; each of these messages is paid for by every follower,
-	// idle or not.
-	rc.CommitTimeout = 200 * time.Millisecond
+	m.trans.timers = newTimers(cfg, rc, m.fsm, m.trans)
 	rc.SnapshotThreshold, rc.SnapshotInterval = snapshotEntries, 2*time.Minute
 	rc.Logger = logger
 	// What is replicated was just written: it is not read from the disk again.
@@ -132,12 +127,10 @@ func (m *Manager) admit(c peer.Caller, cmd any) error {
 	if len(servers) == 0 || slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) == c.ID }) {
 		return nil
 	}
-	heartbeat, _, _ := m.cfg.Tuning.raftTimers(m.cfg.Node.Addr)
-	alone := m.raft.State() != raft.Leader && time.Since(m.raft.LastContact()) > heartbeat
 	_, leader := m.raft.LeaderWithID()
 	switch cmd.(type) {
 	case *raft.AppendEntriesRequest, *raft.InstallSnapshotRequest:
-		if alone || string(leader) == c.ID && m.raft.State() != raft.Leader {
+		if (leader == "" || string(leader) == c.ID) && m.raft.State() != raft.Leader {
 			return nil
 		}
 	}
@@ -191,7 +184,11 @@ func (m *Manager) Bootstrap(ctx context.Context, c state.Cluster, trust *state.T
 
 // Run leads while this manager is the leader, and shuts raft down when ctx ends.
 func (m *Manager) Run(ctx context.Context) error {
-	var wg sync.WaitGroup
+	ctx, end := context.WithCancel(ctx)
+	var wg, timers sync.WaitGroup
+	timers.Go(func() { m.trans.timers.Run(ctx, m.raft) })
+	defer timers.Wait()
+	defer end()
 	lead := func() context.CancelFunc {
 		lctx, cancel := context.WithCancel(ctx)
 		wg.Go(func() { m.lead(lctx) })
@@ -333,6 +330,11 @@ func settle(ctx context.Context, f raft.Future, limit time.Duration) error {
 // Propose puts a command through raft and returns what the state made of it.
 func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, error) {
 	if !m.IsLeader() {
+		return state.Result{}, leader.NotLeader()
+	}
+	// A quiet leader may not know yet that it has no majority. It must not log a change that it can only leave open.
+	servers, lately := m.raft.GetConfiguration().Configuration().Servers, time.Now().Add(-m.cfg.Tuning.Heartbeat*2/3)
+	if term := m.raft.CurrentTerm(); !m.trans.followers.majoritySince(servers, m.cfg.Node.ID, term, lately) && !m.confirm(term) {
 		return state.Result{}, leader.NotLeader()
 	}
 	call, note := leader.CallOf(ctx), c.Request

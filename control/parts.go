@@ -78,9 +78,10 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 		h: h, self: cfg.Node, raft: m.raft, followers: &m.trans.followers, levels: m.levels, confirm: m.confirm, wake: wakeVoters,
 	})
 	s.voting = m.voting
-	add(m, &herald{host: h, peer: cfg.Peer, addr: string(m.address()), largeAbove: tuning.LargeAbove})
+	add(m, &herald{host: h, peer: cfg.Peer, self: cfg.Node.ID, addr: string(m.address()), largeAbove: tuning.LargeAbove})
 	add(m, leader.Loop(func(ctx context.Context) { schedule(ctx, h, tuning.LargeAbove) }))
 	add(m, leader.Loop(func(ctx context.Context) { once.Forget(ctx, h.Read, h.Propose) }))
+	add(m, leader.Loop(func(ctx context.Context) { services.Rebalance(ctx, h) }))
 	add(m, census.New(h))
 
 	// The features.
@@ -116,7 +117,7 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 	s.Drafts = drafts.New(h, drafts.Config{
 		Users: s.Users, Services: s.Services, HostRoutes: cfg.HostRoutes, Allowed: m.levels.allowed,
 	})
-	s.Streams = assign.New(h, assign.Config{NextOf: m.fsm.nextOf, Alive: tuning.Alive, LargeAbove: tuning.LargeAbove})
+	s.Streams = assign.New(h, assign.Config{NextOf: m.fsm.nextOf, Rest: monitor.Rest, Alive: tuning.Alive, LargeAbove: tuning.LargeAbove})
 	s.Watchers = watch.New(h, watch.Config{
 		Services: s.Services, Faults: found, Volumes: s.Volumes.List, Addresses: s.Addresses.List, Nodes: s.Nodes.List,
 		Events: &m.fsm.events, Alive: tuning.Alive,

@@ -11,6 +11,7 @@ func TestPackageStaysSmall(t *testing.T) {
 	sizetest.Check(t, sizetest.Limits{
 		Lines:  4800,
 		Types:  []sizetest.Type{{Name: "Manager", Methods: 48, Fields: 14}},
+		Raises: []sizetest.Raise{{What: "lines", By: 10, Why: "the cluster's switch of isolation, and managers' names in a mesh"}},
 		Advice: `put calls and loops into a part, and only list it in parts.go: see "Where new code goes" in CONTRIBUTING.md`,
 	})
 }

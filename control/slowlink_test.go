@@ -1,6 +1,7 @@
 package control
 
 import (
+	"context"
 	"net"
 	"sync"
 	"testing"
@@ -20,7 +21,6 @@ type slowLink struct {
 	rate   int // bytes a second; 0: nothing gets through
 	busy   [2]time.Time
 	target string
-	conns  map[net.Conn]struct{}
 	wg     sync.WaitGroup
 }
 
@@ -35,7 +35,7 @@ func newSlowLink(t *testing.T, rate int, latency time.Duration) *slowLink {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &slowLink{t: t, ln: ln, rate: rate, latency: latency, conns: map[net.Conn]struct{}{}}
+	l := &slowLink{t: t, ln: ln, rate: rate, latency: latency}
 	l.wg.Go(func() {
 		for {
 			c, err := ln.Accept()
@@ -47,7 +47,6 @@ func newSlowLink(t *testing.T, rate int, latency time.Duration) *slowLink {
 	})
 	t.Cleanup(func() {
 		ln.Close()
-		l.cut()
 		l.wg.Wait()
 	})
 	return l
@@ -61,15 +60,6 @@ func (l *slowLink) lead(to string) int {
 	return l.ln.Addr().(*net.TCPAddr).Port
 }
 
-// cut ends all connections.
-func (l *slowLink) cut() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for c := range l.conns {
-		c.Close()
-	}
-}
-
 func (l *slowLink) serve(a net.Conn) {
 	defer a.Close()
 	l.mu.Lock()
@@ -80,15 +70,8 @@ func (l *slowLink) serve(a net.Conn) {
 		return
 	}
 	defer b.Close()
-	l.mu.Lock()
-	l.conns[a], l.conns[b] = struct{}{}, struct{}{}
-	l.mu.Unlock()
-	defer func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		delete(l.conns, a)
-		delete(l.conns, b)
-	}()
+	// The end of the test ends every connection, also one that is made at that moment.
+	defer context.AfterFunc(l.t.Context(), func() { a.Close(); b.Close() })()
 	for _, c := range []net.Conn{a, b} {
 		_ = c.(*net.TCPConn).SetReadBuffer(linkWindow)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalnet/shoal/control/internal/rafttimers"
 	"github.com/shoalnet/shoal/peer"
 )
 
@@ -32,6 +33,7 @@ type transport struct {
 	term                   func() uint64                // this node's
 	followers              followers
 	dialer                 *dialLayer
+	timers                 *rafttimers.Keeper
 
 	consume chan raft.RPC
 	done    chan struct{}
@@ -109,6 +111,13 @@ func (t *transport) Close() error {
 	}
 	t.wg.Wait()
 	return err
+}
+
+// hungUp reports whether a node has no connection to this one.
+func (t *transport) hungUp(id string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.inbound[id] == nil
 }
 
 // inbound are the connections of one peer.

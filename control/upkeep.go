@@ -44,14 +44,11 @@ func (m *Manager) followSettings() {
 	if set.Updated == 0 {
 		return
 	}
-	now := m.raft.ReloadableConfig()
-	want := now
-	want.SnapshotThreshold = cmp.Or(set.SnapshotEntries, snapshotEntries)
-	want.TrailingLogs = cmp.Or(set.TrailingEntries, raft.DefaultConfig().TrailingLogs)
-	if want == now {
-		return
-	}
-	if err := m.raft.ReloadConfig(want); err != nil {
+	err := m.trans.timers.Reload(m.raft, func(want *raft.ReloadableConfig) {
+		want.SnapshotThreshold = cmp.Or(set.SnapshotEntries, snapshotEntries)
+		want.TrailingLogs = cmp.Or(set.TrailingEntries, raft.DefaultConfig().TrailingLogs)
+	})
+	if err != nil {
 		m.log.Warn("can't change Raft's settings", "error", err)
 	}
 }

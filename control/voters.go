@@ -14,6 +14,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/levels"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -67,7 +68,7 @@ const learnersLevel = levels.Learners
 // on without it, it would keep every change waiting until it has it.
 func (v *voting) Lead(ctx context.Context) {
 	for {
-		t := time.NewTimer(votersInterval)
+		t := time.NewTimer(sleep.UntilBeat(votersInterval))
 		select {
 		case <-ctx.Done():
 		case <-t.C:

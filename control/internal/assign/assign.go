@@ -13,6 +13,7 @@ import (
 	"github.com/shoalnet/shoal/control/internal/liveness"
 	"github.com/shoalnet/shoal/control/internal/trust"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
@@ -21,7 +22,9 @@ import (
 // Config is what Streams needs besides its host.
 type Config struct {
 	// NextOf returns channels that are closed at the next urgent change of a node's assignment, and of the list of nodes.
-	NextOf     func(node string) (urgent, listed <-chan struct{})
+	NextOf func(node string) (urgent, listed <-chan struct{})
+	// Rest is liveness.Monitor's.
+	Rest       func(node string) (rest time.Duration, ended <-chan struct{})
 	Alive      time.Duration // between signs of life
 	LargeAbove int
 }
@@ -63,6 +66,8 @@ func (s *Streams) Assignments(ctx context.Context, req *connect.Request[shoalv1.
 	a := &assigner{req: req.Msg, largeAbove: s.cfg.LargeAbove}
 	alive := time.NewTimer(s.cfg.Alive)
 	defer alive.Stop()
+	var rest time.Duration // as the node was told
+	var ended <-chan struct{}
 	for silent := false; ; {
 		changed, listed := s.cfg.NextOf(req.Msg.Node)
 		var msg *shoalv1.AssignmentsResponse
@@ -71,13 +76,20 @@ func (s *Streams) Assignments(ctx context.Context, req *connect.Request[shoalv1.
 			return leader.Error(err)
 		}
 		if msg == nil && silent {
-			msg = &shoalv1.AssignmentsResponse{Index: a.sent, Unchanged: true}
+			if rest, ended = 0, nil; req.Msg.GetRests() {
+				rest, ended = s.cfg.Rest(req.Msg.GetNode())
+			}
+			msg = &shoalv1.AssignmentsResponse{Index: a.sent, Unchanged: true, RestMs: rest.Milliseconds()}
+		} else if msg != nil {
+			rest, ended = 0, nil
 		}
 		if msg != nil {
 			if err := stream.Send(msg); err != nil {
 				return err
 			}
-			alive.Reset(s.cfg.Alive * liveness.StreamPace(a.large))
+			if alive.Reset(s.cfg.Alive * liveness.StreamPace(a.large)); rest > 0 {
+				alive.Reset(sleep.UntilBeat(rest))
+			}
 		}
 		var listDue <-chan time.Time
 		if silent = false; !a.listAt.IsZero() {
@@ -91,6 +103,8 @@ func (s *Streams) Assignments(ctx context.Context, req *connect.Request[shoalv1.
 		case <-changed:
 		case <-listed:
 		case <-listDue:
+		case <-ended:
+			silent = true
 		case <-alive.C:
 			silent = true
 		}

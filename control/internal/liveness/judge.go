@@ -4,12 +4,58 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/delay"
 	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // Timers are those of control.Tuning.
-type Timers struct{ DownAfter, DownRegardless, Alive time.Duration }
+type Timers struct {
+	DownAfter, DownRegardless, Alive time.Duration
+
+	late func(id string) time.Duration // returns the delays that were measured of a node; nil: none
+}
+
+// delayTimes is how many times its delay a node whose machine responds may be silent for longer.
+const delayTimes = 10
+
+// regardless returns the silence after which a node is down without a second witness.
+func (t Timers) regardless(id string) time.Duration {
+	if t.late == nil {
+		return t.DownRegardless
+	}
+	return delay.Stretch(t.DownRegardless, t.late(id), delayTimes, holdMost)
+}
+
+// returns has the silent nodes that gossip has missed, and whether it has heard them again.
+type returns map[string]bool
+
+// review begins a node's silence anew, once, when its agent is back in gossip. On a slow machine an agent that starts
+// needs many seconds more until its first report.
+func (r returns) review(lastSeen map[string]time.Time, live map[string]spec.Liveness, now time.Time, t Timers) {
+	for id, l := range live {
+		at, heard := lastSeen[id]
+		switch back, missed := r[id]; {
+		case !heard || back || now.Sub(at) < t.DownAfter:
+		case l != spec.PeerAlive:
+			r[id] = false
+		case missed:
+			r[id], lastSeen[id] = true, now.Add(-t.DownAfter)
+		}
+	}
+}
+
+// excuse takes the time in which the leader was stalled out of each node's silence. Reports may have waited for it.
+func excuse(lastSeen map[string]time.Time, stall time.Duration, now time.Time) {
+	if stall < monitorInterval {
+		return
+	}
+	for id, at := range lastSeen {
+		if at.Before(now) {
+			lastSeen[id] = at.Add(min(stall, now.Sub(at)))
+		}
+	}
+}
 
 // Usual are the timers for a LAN.
 var Usual = Timers{DownAfter: 3 * time.Second, DownRegardless: 15 * time.Second, Alive: time.Second}
@@ -46,7 +92,7 @@ func judge(nodes []spec.Node, self string, seen func(string) time.Time, live map
 	for i := range nodes {
 		n := &nodes[i]
 		v := verdict{n: n, silent: now.Sub(seen(n.ID))}
-		v.dead = n.ID != self && (v.silent > t.DownAfter && live[n.ID] == spec.PeerDead || v.silent > t.DownRegardless)
+		v.dead = n.ID != self && (v.silent > t.DownAfter && live[n.ID] == spec.PeerDead || v.silent > t.regardless(n.ID))
 		if v.dead {
 			dead++
 		}
@@ -62,7 +108,7 @@ func judge(nodes []spec.Node, self string, seen func(string) time.Time, live map
 			status, msg = spec.NodeReady, ""
 		case halting[v.n.ID]:
 			status, msg = spec.NodeDown, "its machine goes down"
-		case v.dead && !(doubt && v.silent <= t.DownRegardless):
+		case v.dead && !(doubt && v.silent <= t.regardless(v.n.ID)):
 			// Only a report of its own makes it ready again.
 			status, msg = spec.NodeDown, "not heard from since "+seen(v.n.ID).UTC().Format(time.RFC3339)
 		}

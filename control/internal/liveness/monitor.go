@@ -4,7 +4,11 @@
 // holds it dead, or when it has sent none for 15 s. One witness is not enough
 // for the short time, as rescheduling is dear; and when more than half of the
 // nodes look dead at once, the leader rather suspects itself and waits the long
-// time.
+// time. That time also grows while a node's reports come late, or the leader is
+// late itself.
+//
+// While the cluster is calm, nodes rest: they report only when they are asked
+// or have news (rest.go). A node's silence begins when its report is due.
 package liveness
 
 import (
@@ -16,6 +20,8 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/delay"
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -36,7 +42,11 @@ type Monitor struct {
 	wake chan struct{} // size 1
 
 	mu       sync.Mutex
-	lastSeen map[string]time.Time
+	lastSeen map[string]time.Time    // or when a resting node's next report is due
+	delays   map[string]*delay.Gauge // of each node's reports
+	pace     time.Duration           // between the reports of a node that doesn't rest
+	rests    rests
+	returns  returns
 	halting  map[string]bool // by node: its machine goes down
 }
 
@@ -48,14 +58,16 @@ var _ interface {
 
 // New returns a Monitor that has heard of no node.
 func New(h *leader.Host, cfg Config) *Monitor {
-	return &Monitor{h: h, cfg: cfg, wake: make(chan struct{}, 1), lastSeen: map[string]time.Time{}}
+	return &Monitor{h: h, cfg: cfg, wake: make(chan struct{}, 1), lastSeen: map[string]time.Time{}, delays: map[string]*delay.Gauge{}, returns: returns{}}
 }
 
 // Begin forgets the signs of life.
 func (s *Monitor) Begin(uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lastSeen, s.halting = map[string]time.Time{}, nil
+	s.lastSeen, s.delays, s.halting = map[string]time.Time{}, map[string]*delay.Gauge{}, nil
+	s.rests.endAll(s.lastSeen, time.Now())
+	clear(s.returns)
 }
 
 // Hear takes a report as a sign of life.
@@ -64,14 +76,22 @@ func (s *Monitor) Hear(n spec.Node, r *shoalv1.ReportRequest) {
 	s.halts(n.ID, r.GetHalting())
 }
 
-// monitorInterval is how often silence is looked at.
-const monitorInterval = 200 * time.Millisecond
+// monitorInterval is how often silence is looked at, and calmInterval while no node is in doubt.
+const monitorInterval, calmInterval = 200 * time.Millisecond, 500 * time.Millisecond
 
 // Seen notes a sign of life of a node.
 func (s *Monitor) Seen(id string) {
+	now := time.Now()
 	s.mu.Lock()
-	s.lastSeen[id] = time.Now()
-	s.mu.Unlock()
+	defer s.mu.Unlock()
+	if late := now.Sub(s.lastSeen[id]) - s.pace; late > delay.Noise && late < holdMost && s.pace > 0 {
+		if s.delays[id] == nil {
+			s.delays[id] = &delay.Gauge{}
+		}
+		s.delays[id].Note(late, now)
+	}
+	s.lastSeen[id] = now.Add(s.rests.granted(id))
+	delete(s.returns, id)
 }
 
 // halts notes whether a node says that its machine goes down.
@@ -95,14 +115,15 @@ func (s *Monitor) halts(id string, does bool) {
 // Lead keeps the nodes' status as what was heard of them says.
 func (s *Monitor) Lead(ctx context.Context) {
 	since := s.h.Reports.Began()
-	t := time.NewTicker(monitorInterval)
+	t := time.NewTimer(monitorInterval)
 	defer t.Stop()
 	var machines machines
 	defer machines.wg.Wait()
 	restraint := restraint{began: since}
 	var nodes []spec.Node
 	var declared time.Time
-	for {
+	var own delay.Peak
+	for due := time.Now().Add(monitorInterval); ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -110,12 +131,24 @@ func (s *Monitor) Lead(ctx context.Context) {
 		case <-t.C:
 		}
 		var large bool
-		s.h.Read(func(st *state.State) { nodes, large = st.AppendNodes(nodes[:0]), st.Large(s.cfg.LargeAbove) })
+		var index uint64
+		s.h.Read(func(st *state.State) {
+			nodes, large, index = st.AppendNodes(nodes[:0]), st.Large(s.cfg.LargeAbove), st.Index()
+		})
 		s.mu.Lock()
 		seen := silentSince(s.lastSeen, since)
 		since = time.Now()
+		own.Note(since.Sub(due), since)
+		excuse(s.lastSeen, since.Sub(due), since)
 		live, tuning := s.cfg.Liveness(), s.cfg.Timers.among(nodes)
+		s.returns.review(s.lastSeen, live, since, tuning)
+		wait := monitorInterval
+		if s.pace = tuning.Alive; !large && s.rests.review(nodes, index, s.lastSeen, live, since, tuning) {
+			wait = sleep.UntilBeat(calmInterval)
+		}
 		if large {
+			s.rests.endAll(s.lastSeen, since)
+			s.pace *= ReportPace(len(nodes))
 			tuning.DownAfter += (ReportPace(len(nodes)) - ReportPace(0)) * tuning.Alive
 			silent := func(id string) bool { return since.Sub(seen(id)) > tuning.DownAfter }
 			live = machines.liveness(ctx, nodes, s.cfg.Present, silent)
@@ -125,8 +158,11 @@ func (s *Monitor) Lead(ctx context.Context) {
 				s.h.Log.Warn("many nodes are late with their reports; keeping the tasks of those whose machines respond", "for_at_most", holdMost)
 			}
 		}
+		tuning.late = func(id string) time.Duration { return max(own.At(since), s.delayOf(id, since)) }
 		changes := judge(nodes, s.cfg.Self, seen, live, s.halting, time.Now(), tuning)
 		s.mu.Unlock()
+		due = time.Now().Add(wait)
+		t.Reset(wait)
 		if len(changes) == 0 || large && time.Since(declared) < declareEvery {
 			continue
 		}
@@ -138,6 +174,14 @@ func (s *Monitor) Lead(ctx context.Context) {
 			s.h.Log.Warn("can't store a node's status; retrying", "error", err)
 		}
 	}
+}
+
+// delayOf returns how late a node's reports come. s.mu is held.
+func (s *Monitor) delayOf(id string, now time.Time) time.Duration {
+	if g := s.delays[id]; g != nil {
+		return g.At(now)
+	}
+	return 0
 }
 
 // Alive returns a function that reports whether a node has reported lately, and answers gossip.

@@ -73,7 +73,7 @@ func (s *Networks) CreateNetwork(ctx context.Context, req *connect.Request[shoal
 		return nil, err
 	}
 	cmd := state.Command{CreateNetwork: &state.CreateNetwork{Network: n, HostRoutes: s.hostRoutes()}}
-	cmd.CreateNetwork.IPv6 = req.Msg.GetIpv6()
+	cmd.CreateNetwork.IPv4, cmd.CreateNetwork.IPv6 = req.Msg.GetIpv4(), req.Msg.GetIpv6()
 	res, err := s.h.CreateOnce(ctx, req.Header(), cmd, s.h.Propose)
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Network(n.ID)
@@ -82,7 +82,9 @@ func (s *Networks) CreateNetwork(ctx context.Context, req *connect.Request[shoal
 	}); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.CreateNetworkResponse{Network: api.Network(*res.Network)}), nil
+	out := api.Network(*res.Network)
+	s.h.Read(func(st *state.State) { out.Warnings = st.Surroundings().OfNetwork(*res.Network) })
+	return connect.NewResponse(&shoalv1.CreateNetworkResponse{Network: out}), nil
 }
 
 // ListNetworks returns networks.
@@ -92,7 +94,7 @@ func (s *Networks) ListNetworks(_ context.Context, req *connect.Request[shoalv1.
 		ns, err := leader.Pick(req.Msg.Refs, st.Networks, st.Network)
 		for _, n := range ns {
 			out := api.Network(n)
-			out.EncryptingWaits = s.steps.Network(st, n)
+			out.EncryptingWaits, out.Warnings = s.steps.Network(st, n), st.Surroundings().OfNetwork(n)
 			resp.Networks = append(resp.Networks, out)
 		}
 		return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -88,6 +89,9 @@ func (s *Nodes) Info(n spec.Node) *shoalv1.NodeInfo {
 	info := api.Node(n)
 	info.Leader = n.ID == s.cfg.Self // only the leader answers
 	info.Voter = n.Role == spec.RoleManager && s.cfg.Voters.Counted(n.ID)
+	if n.Status == spec.NodeDown && n.ReplaceAfter > 0 && n.Availability != spec.AvailabilityDrain {
+		info.Message = strings.TrimPrefix(fmt.Sprintf("%s; its replicas are replaced after %s", info.GetMessage(), n.ReplaceAfter), "; ")
+	}
 	if l := s.cfg.Voters.Learning(n); l != "" {
 		info.Message = strings.TrimPrefix(info.Message+"; "+l, "; ")
 	}
@@ -105,7 +109,13 @@ func (s *Nodes) UpdateNode(ctx context.Context, req *connect.Request[shoalv1.Upd
 			return nil, err
 		}
 	}
-	res, err := s.h.Propose(ctx, state.Command{UpdateNode: &state.UpdateNode{Ref: r.Ref, Name: r.Name, Role: r.Role, Availability: r.Availability, SetLabels: r.SetLabels, RemoveLabels: r.RemoveLabels}})
+	cmd := &state.UpdateNode{Ref: r.GetRef(), Name: r.Name, Role: r.Role, Availability: r.Availability, SetLabels: r.GetSetLabels(),
+		RemoveLabels: r.GetRemoveLabels()}
+	if r.ReplaceAfterMs != nil {
+		most := spec.MaxReplaceAfter.Milliseconds() + 1 // the state refuses that, and more would overflow
+		cmd.ReplaceAfter = new(time.Duration(min(max(r.GetReplaceAfterMs(), -1), most)) * time.Millisecond)
+	}
+	res, err := s.h.Propose(ctx, state.Command{UpdateNode: cmd})
 	if err != nil {
 		return nil, err
 	}

@@ -64,7 +64,7 @@ func (k *Keeper) Begin(uint64) {
 
 // Lead keeps the verdicts up to date until ctx ends.
 func (k *Keeper) Lead(ctx context.Context) {
-	for sleep.For(ctx, judgeEvery) {
+	for sleep.Beat(ctx, judgeEvery) {
 		if err := k.judge(ctx); err != nil && ctx.Err() == nil {
 			k.cfg.Log.Warn("can't store which nodes are cut off; retrying", "error", err)
 		}

@@ -52,7 +52,9 @@ func (s *Services) CreateService(ctx context.Context, req *connect.Request[shoal
 	}); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.CreateServiceResponse{Service: api.Service(*res.Service, 0)}), nil
+	out := api.Service(*res.Service, 0)
+	s.h.Read(func(st *state.State) { out.Warnings = st.Surroundings().OfService(res.Service) })
+	return connect.NewResponse(&shoalv1.CreateServiceResponse{Service: out}), nil
 }
 
 // UpdateService changes a service's spec, scales it, or takes one of its other steps.
@@ -106,6 +108,9 @@ func (s *Services) UpdateService(ctx context.Context, req *connect.Request[shoal
 	out := api.Service(*res.Service, 0)
 	if changes {
 		out.Warnings = append(before.Warnings(res.Service), rights.ScaleWarnings(leader.UserOf(ctx), res.Service)...)
+		s.h.Read(func(st *state.State) {
+			out.Warnings = append(out.Warnings, st.Surroundings().OfService(res.Service)...)
+		})
 	}
 	return connect.NewResponse(&shoalv1.UpdateServiceResponse{Service: out}), nil
 }
@@ -143,6 +148,7 @@ func (s *Services) ServiceInfo(st *state.State, v spec.Service, faults map[strin
 	} else if v.Spec.HasBackends() {
 		backendsleader.Count(v, w)
 	}
+	w.Misfits = st.Surroundings().OfService(&v)
 	return w
 }
 

@@ -75,7 +75,7 @@ func nextKeys(t *state.Trust, nodes []spec.Node, seen map[string]gossipSeen, now
 func (s *Authority) keepGossipKeys(ctx context.Context) {
 	var nodes []spec.Node
 	for {
-		sleep.For(ctx, gossipInterval)
+		sleep.Beat(ctx, gossipInterval)
 		if ctx.Err() != nil {
 			return
 		}

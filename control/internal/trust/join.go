@@ -95,7 +95,12 @@ func (s *Authority) JoinNode(ctx context.Context, req *connect.Request[shoalv1.J
 	}
 	resp := &shoalv1.JoinNodeResponse{Cluster: leader.ClusterInfo(cluster), Node: s.nodes.Info(joined), Certificate: cert, Trust: Info(t), Lock: lockFor(t, joined)}
 	err = s.h.Answer(func(st *state.State) error {
-		resp.Managers = s.managers(st)
+		resp.Managers, resp.Subnets = s.managers(st), map[string]string{}
+		for _, n := range st.Networks() {
+			for i := 0; i < len(n.Subnets) && !n.OnLAN(); i++ {
+				resp.Subnets[n.Subnets[i].String()] = n.Name
+			}
+		}
 		if cluster.Mesh {
 			for _, relay := range meshleader.Relays(st.Nodes()) {
 				resp.Relays = append(resp.Relays, api.Node(relay))

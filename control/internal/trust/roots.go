@@ -146,7 +146,7 @@ const rootsInterval = time.Second
 // keepRoots drops a root once all nodes that live have a certificate by the next.
 func (s *Authority) keepRoots(ctx context.Context) {
 	for {
-		sleep.For(ctx, rootsInterval)
+		sleep.Beat(ctx, rootsInterval)
 		if ctx.Err() != nil {
 			return
 		}

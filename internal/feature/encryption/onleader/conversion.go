@@ -154,7 +154,7 @@ func (s *Steps) Lead(ctx context.Context) {
 		defer s.mu.Unlock()
 		clear(s.nodes)
 	}()
-	for sleep.For(ctx, interval) {
+	for sleep.Beat(ctx, interval) {
 		var due []*state.Convert
 		s.h.Read(func(st *state.State) { due = s.due(st) })
 		for _, c := range due {

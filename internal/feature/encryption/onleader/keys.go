@@ -35,6 +35,9 @@ const (
 	encryptionWait = time.Hour
 	// encryptionRest is how long old keys are kept for packets that are on their way.
 	encryptionRest = 10 * time.Second
+	// handshakeWait is how old new keys are before they are used. Two nodes' first handshakes can cross and fail, and WireGuard
+	// tries again after 5 s.
+	handshakeWait = 7 * time.Second
 	// keysInterval is how often the leader looks whether a step is due.
 	keysInterval = 500 * time.Millisecond
 )
@@ -68,7 +71,7 @@ func nextEncryption(e spec.Encryption, nodes []spec.Node, settled func(spec.Node
 	}
 	next := e
 	switch {
-	case !ready:
+	case !ready, e.Newest > e.Use && e.Use > 0 && age < handshakeWait:
 		return e, false
 	case e.Newest > e.Use:
 		next.Use = e.Newest
@@ -89,7 +92,7 @@ func nextEncryption(e spec.Encryption, nodes []spec.Node, settled func(spec.Node
 
 // Lead takes the steps that are due.
 func (s *Keys) Lead(ctx context.Context) {
-	for sleep.For(ctx, keysInterval) {
+	for sleep.Beat(ctx, keysInterval) {
 		var was, next spec.Encryption
 		var due bool
 		s.h.Read(func(st *state.State) {

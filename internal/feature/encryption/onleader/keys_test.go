@@ -37,6 +37,8 @@ func TestEncryptionKeysChangeStepByStep(t *testing.T) {
 	behind = "a"
 	step(1, 1, 2, false) // a doesn't know it yet
 	behind = ""
+	step(1, 1, 2, false) // a handshake may have to be repeated
+	now = now.Add(handshakeWait + time.Second)
 	step(1, 2, 2, true)
 	now = now.Add(encryptionRest + time.Second)
 	step(1, 2, 2, false) // the node that is down sends with the old ones

@@ -77,7 +77,7 @@ func NewExchange(cfg ExchangeConfig) *Exchange {
 
 // Run tells the other nodes of this node's keys as long as the managers list others, until ctx ends.
 func (x *Exchange) Run(ctx context.Context) {
-	for next := 0; sleep.For(ctx, exchangeEvery); next += notesPerRound {
+	for next := 0; sleep.Beat(ctx, exchangeEvery); next += notesPerRound {
 		if err := x.tell(next); err != nil {
 			x.cfg.Log.Warn("can't send this node's WireGuard keys to other nodes; they get them from the managers", "error", err)
 		}

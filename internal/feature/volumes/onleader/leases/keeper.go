@@ -64,7 +64,13 @@ func (k *Keeper) Lead(ctx context.Context, term uint64) {
 				k.cfg.Log.Warn("can't end the leases of single writers; retrying", "error", err)
 			}
 		}
-		if !sleep.For(ctx, lookEvery) {
+		k.mu.Lock()
+		pause := lookEvery
+		if len(k.renewed) == 0 { // a new lease counts from the look that finds it
+			pause *= 2
+		}
+		k.mu.Unlock()
+		if !sleep.Beat(ctx, pause) {
 			return
 		}
 	}

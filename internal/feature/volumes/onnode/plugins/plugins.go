@@ -30,7 +30,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			w.names.Store(&now)
 			w.Changed()
 		}
-		if !sleep.For(ctx, lookEvery) {
+		if !sleep.Beat(ctx, lookEvery) {
 			return
 		}
 	}
