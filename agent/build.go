@@ -35,6 +35,7 @@ import (
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	multicastnode "github.com/shoalnet/shoal/internal/feature/multicast/onnode"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
+	plaintcpnode "github.com/shoalnet/shoal/internal/feature/plaintcp/onnode"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/certs"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/openrequests"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/proxy"
@@ -67,7 +68,7 @@ func (m *member) buildControl() {
 		OwnAt: netip.AddrPortFrom(id.Listen(), uint16(id.ControlPort)),
 	})
 	m.fwd = control.NewForwarder(control.ForwarderConfig{
-		NodeID: id.NodeID, Peer: m.peer, Managers: m.directory.ManagerAddrs, Log: m.log,
+		NodeID: id.NodeID, Peer: m.peer, Managers: m.directory.ManagerAddrs, NameAt: m.directory.NameAt, Log: m.log,
 		Patience: func(usual time.Duration) time.Duration { return m.assigned.Get().Patience(usual) },
 		Fault:    func() error { return m.manager.Fault() },
 	})
@@ -87,6 +88,7 @@ func (m *member) buildControl() {
 		Launcher: m.cfg.Mesh, Self: m.self, Credentials: m.creds, Assignment: m.assigned.Get, Client: m.peer.Managers,
 		Managers: m.directory.ManagerAddrs, Silence: m.reports.Silence, Changed: m.reports.Wake, Log: m.log,
 		Restart: func() { m.address.Restart() }, Evicted: func(why string) { m.evicted(why) }, Present: paths.Present,
+		Advertise: m.cfg.AdvertiseAddr, ServesRoutes: func() bool { return m.proxy != nil && m.proxy.Serving() },
 	})
 	m.manager = manager.New(m.ctx, manager.Config{
 		Resealed: func() error { return certs.RemoveUnused(m.cfg.DataDir, m.cfg.VolatileDir) },
@@ -126,6 +128,7 @@ func (m *member) buildNetwork(id identity.Identity) {
 	m.outside = backendsnode.New(backendsnode.Config{
 		Dial: m.cfg.Outside.Dial, Assignment: m.assigned.Get, Changed: func() { m.data.Wake(); m.reports.Wake() },
 	})
+	m.plain = plaintcpnode.New(plaintcpnode.Config{Kernel: m.cfg.PlainTCP, Signer: m.creds.Signer(), Assignment: m.assigned.Get, Log: m.log})
 	m.data = dataplane.New(dataplane.Config{
 		Self: id.NodeID, Instance: m.cfg.Instance, Overlay: m.cfg.Overlay, VIP: m.cfg.VIP, Ingress: m.cfg.Ingress,
 		FastPath: m.cfg.FastPath, Sockets: m.cfg.Sockets, Policy: m.cfg.Policy, Proxy: m.proxy.Plane, Names: m.dns.Plane,
@@ -138,21 +141,23 @@ func (m *member) buildNetwork(id identity.Identity) {
 				m.lans.Passed()
 			} else if plane == "overlay" && !p.Spared {
 				m.paths.Observed()
+				m.plain.Wake()
 			}
 		},
 	})
 	m.lans = lannode.New(lannode.Config{Kernel: m.cfg.LAN, Waits: m.data.LANWaits, Changed: func() { m.taskNode.Publish() }})
 	m.kernel = &kernel.Reader{
-		Data: m.data, Instance: m.cfg.Instance, DataPath: m.cfg.VIP.Name(), ReadDrops: m.cfg.Drops,
+		Data: m.data, Instance: m.cfg.Instance, DataPath: m.cfg.VIP.Name(), ReadDrops: m.cfg.Drops, PlainTCP: m.plain.Way,
 	}
 	m.claims = claims.New(claims.Config{
 		Cluster: id.Cluster.ID, Node: id.NodeID, DataDir: m.cfg.DataDir, Managers: m.client,
 		Assignment: m.assigned.Get, Changed: m.data.Wake, Log: m.log,
-		Saved: m.files.Saved("address owners"),
+		Saved: m.files.Saved("address owners"), Resting: m.reports.Resting, Stretch: m.reports.Stretch,
 	})
 	m.paths = paths.New(paths.Config{
 		Instance: m.cfg.Instance, Self: m.self.Get, View: m.data.View, Failed: m.data.Overlay.Failed,
-		Announce: m.g.SetPath, Reread: m.data.Overlay.Wake, VolatileDir: m.cfg.VolatileDir,
+		Announce: m.g.SetPath, Watch: m.g.Distances().Watch, Taps: m.cfg.Taps,
+		Reread: m.data.Overlay.Wake, VolatileDir: m.cfg.VolatileDir,
 		OpenProber: m.cfg.OpenProber, UnderlayMTU: m.cfg.UnderlayMTU, UnderlayDevices: m.cfg.UnderlayDevices,
 		Unheard: m.cfg.Unheard, EncryptionPort: m.cfg.EncryptionPort, Log: m.log,
 		Changed: func() { m.data.Wake(); m.reports.Wake() },

@@ -23,6 +23,7 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/internal/feature/multicast"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
+	"github.com/shoalnet/shoal/internal/feature/plaintcp"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/proxy"
 	usersnode "github.com/shoalnet/shoal/internal/feature/users/onnode"
 	"github.com/shoalnet/shoal/internal/node/identity"
@@ -140,6 +141,7 @@ type Config struct {
 	// the reason in FastPathReason.
 	FastPath       fastpath.Dataplane
 	FastPathReason string
+	PlainTCP       plaintcp.Kernel          // nil: all connections stay in the tunnel
 	Sockets        fastpath.SocketDataplane // nil: the rules balance every connection
 	Policy         policy.Dataplane         // nil: everything is allowed
 	LAN            lan.Kernel               // nil: the node gets no tasks on a LAN
@@ -154,6 +156,8 @@ type Config struct {
 	// OpenProber opens a socket in the named namespace, by which other nodes are
 	// probed over the data path; nil: they are not.
 	OpenProber func(netns string) (Prober, error)
+	// Taps tell which networks have traffic; nil: the node watches all others closely.
+	Taps Taps
 	// UnderlayMTU is the MTU of the routes to the other nodes, in bytes, 0
 	// if it is unknown; nil: the others are not told.
 	UnderlayMTU func() int
@@ -288,6 +292,9 @@ func (c Config) validateAddr(flag, addr, example string) error {
 // OwnAddr reports whether an interface of this machine has an address. It is true if the
 // interfaces can't be listed.
 func OwnAddr(a netip.Addr) bool { return identity.OwnAddr(a) }
+
+// Taps tell when networks exchange packets with other nodes.
+type Taps = paths.Taps
 
 // Prober asks other nodes for echoes over the data path, and does not wait for them.
 type Prober = paths.Prober

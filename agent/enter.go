@@ -54,7 +54,7 @@ func (a *Agent) newIdentity(addrs identity.AddrFlags, role string) (*identity.Id
 	}
 	// A new ID, because machines that were made from one disk image have the same.
 	id := &identity.Identity{Format: identity.Format, NodeID: spec.NewID(), Name: named.Name, Host: named.Host, Role: role,
-		ControlPort: a.cfg.ControlPort, GossipPort: a.cfg.GossipPort}
+		ControlPort: a.cfg.ControlPort, GossipPort: a.cfg.GossipPort, Outer: identity.Outer{Flag: new(a.cfg.AdvertiseAddr)}}
 	if err := id.SetAddrs(addrs); err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}

@@ -40,7 +40,8 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 	if a.identity().Cluster.ID != "" && !a.identity().Solo {
 		return nil, apierr.InCluster(a.identity().Cluster.ID)
 	}
-	cluster := state.Cluster{ID: spec.NewID(), SubnetSize: int(r.SubnetSize), DataPathPort: int(r.DataPathPort), Encrypt: r.Encrypt, Mesh: r.GetMesh(), Created: time.Now().UnixMilli()}
+	cluster := state.Cluster{ID: spec.NewID(), SubnetSize: int(r.SubnetSize), DataPathPort: int(r.DataPathPort), Encrypt: r.Encrypt, Mesh: r.GetMesh(),
+		MeshIsolation: spec.IsolationOn, PlainTCP: !r.GetSolo(), Created: time.Now().UnixMilli()}
 	if cluster.SubnetSize == 0 {
 		cluster.SubnetSize = DefaultSubnetSize
 	}

@@ -64,7 +64,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	j.m.reports.AwaitKnown(ctx)
 	joined := api.Node(j.m.node())
 	joined.Message = goesOn
-	return connect.NewResponse(&shoalv1.JoinResponse{Cluster: j.ident.Cluster.ID, Node: joined}), nil
+	return connect.NewResponse(&shoalv1.JoinResponse{Cluster: j.ident.Cluster.ID, Node: joined, Warnings: j.warnings}), nil
 }
 
 // join is one attempt to join. Its steps fill it in.
@@ -81,6 +81,7 @@ type join struct {
 	creds    *peer.Credentials
 	m        *member
 	managers []string // once they know this node
+	warnings []string
 }
 
 // read checks the request, and chooses the node's identity. It changes nothing.
@@ -169,7 +170,7 @@ func (j *join) ask(ctx context.Context) (*shoalv1.JoinNodeResponse, error) {
 		return nil, joining.Explain(j.remote, err)
 	}
 	resp := answer.Msg
-	j.managers = joining.Addrs(resp.Managers)
+	j.managers, j.warnings = joining.Addrs(resp.Managers), joining.Overlaps(resp.GetSubnets(), j.a.cfg.HostRoutes)
 	if j.ident.Cluster, err = joining.ClusterOf(resp.Cluster); err != nil {
 		return nil, err
 	}
@@ -192,7 +193,7 @@ func (j *join) ask(ctx context.Context) (*shoalv1.JoinNodeResponse, error) {
 func (j *join) enterMesh(ctx context.Context, resp *shoalv1.JoinNodeResponse) error {
 	j.m.stop()
 	j.ident.EnterMesh()
-	j.ident.Outer.Hidden = true
+	j.ident.Outer.Hidden, j.ident.Outer.Shut = true, true
 	next, err := j.a.newMember(j.ident, j.creds)
 	if err != nil {
 		return apierr.Precondition("%w", err)

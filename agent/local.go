@@ -36,7 +36,7 @@ func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequ
 		resp.ClusterLevel, resp.Waiting = int32(level), waiting
 		resp.Managers = managersOf(m.assigned.Get())
 		resp.Encryption, _ = m.encryption.Text()
-		resp.Mesh = m.mesh.Text()
+		resp.Mesh, resp.PlainTcp = m.mesh.Text(), m.plain.Text()
 		resp.Locked = errors.As(m.manager.Fault(), &control.LockedError{})
 		for _, f := range m.diskFaults() {
 			resp.Problems = append(resp.Problems, f.Message)

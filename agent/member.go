@@ -37,6 +37,7 @@ import (
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	multicastnode "github.com/shoalnet/shoal/internal/feature/multicast/onnode"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
+	plaintcpnode "github.com/shoalnet/shoal/internal/feature/plaintcp/onnode"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/certs"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/openrequests"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/proxy"
@@ -104,6 +105,7 @@ type member struct {
 	address    *address.Watcher
 	addresses  *floatingnode.Keeper
 	encryption *encryptionnode.Status
+	plain      *plaintcpnode.Part
 	keys       *encryptionnode.Exchange
 	tasks      *runner.Tasks
 	writers    *writers.Renewer

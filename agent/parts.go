@@ -28,7 +28,8 @@ func (m *member) list() partlist.List {
 		// The node in its cluster.
 		&assignment.Stream{
 			Node: m.self.Get().NodeID, Managers: m.client, Latest: m.assigned.Latest, Replaced: m.fwd.Replaced,
-			Answered: m.reports.Answered, Opened: m.reports.Resend, Take: m.assign, Evicted: m.evicted, Log: m.log,
+			Answered: m.reports.Heard, Stretch: m.reports.Stretch,
+			Opened: m.reports.Resend, Take: m.assign, Evicted: m.evicted, Log: m.log,
 		},
 		m.cache,
 		func(ctx context.Context) { m.reports.Follow(ctx, m.applied) },
@@ -37,6 +38,7 @@ func (m *member) list() partlist.List {
 		metrics.Peer(m.peer.Stats),
 		m.manager,
 		m.directory,
+		m.reports.CheckPace,
 		checks.Membership,
 		checks.Namesakes,
 		m.address,
@@ -83,6 +85,7 @@ func (m *member) list() partlist.List {
 		checks.Subnets(cfg.HostRoutes),
 		m.paths.CheckMTU,
 		m.paths.CheckCards,
+		m.plain,
 		m.addresses,
 		metrics.From(m.dns.Collect),
 		checks.Resolvers(m.dns.FailedResolvers),

@@ -15,6 +15,10 @@ func TestPackageStaysSmall(t *testing.T) {
 			{Name: "Config", Fields: 70},
 			{Name: "Agent", Methods: 42},
 		},
+		Raises: []sizetest.Raise{
+			{What: "fields of Config", By: 1, Why: "the taps that tell idle networks"},
+			{What: "fields of Config", By: 1, Why: "the kernel's side of plain TCP"},
+		},
 		Advice: "put the feature and its state into its own package, and only list it in " +
 			`parts.go: see "Where new code goes" in CONTRIBUTING.md`,
 	})

@@ -42,8 +42,9 @@ func (m sources) Claims() (refused func(spec.Endpoint) bool) {
 func (m sources) Check(v *spec.View) {
 	m.keys.Apply(v)
 	m.claims.End(v)
-	m.paths.Follow(v)
 	m.addresses.Follow(v)
+	m.paths.Follow(v)
+	m.plain.Follow(v)
 }
 
 // Names implements dataplane.Sources.

@@ -201,7 +201,7 @@ func (f *Finder) Run(ctx context.Context) {
 				}
 			})
 		}
-		if wg.Wait(); !sleep.For(ctx, greetEvery) {
+		if wg.Wait(); !sleep.Beat(ctx, greetEvery) {
 			return
 		}
 	}

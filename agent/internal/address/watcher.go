@@ -64,7 +64,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 	w.look()
 	for seen := false; ; {
-		pause := cmp.Or(w.Poll, lookEvery)
+		pause := sleep.UntilBeat(cmp.Or(w.Poll, lookEvery))
 		if seen {
 			pause = settleTime
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/shoalnet/shoal/api"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/node/doctor"
@@ -16,11 +17,15 @@ import (
 func Backends(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	c := n.Cluster()
 	var services []string
+	level := spec.LevelBackends
 	var found []doctor.Finding
 	for _, s := range c.Services {
 		name := s.GetSpec().GetName()
 		if len(s.GetSpec().GetBackends()) == 0 {
 			continue
+		}
+		if sp, err := api.ToServiceSpec(s.GetSpec()); err == nil {
+			level = max(level, sp.BackendsLevel())
 		}
 		services = append(services, name)
 		if problems := client.BackendProblems(s); len(problems) > 0 {
@@ -31,7 +36,8 @@ func Backends(_ context.Context, n *doctor.Node, r *doctor.Report) {
 		for _, f := range s.GetFaults() {
 			if f.GetCause().GetCode() == cause.BackendDown {
 				found = append(found, doctor.Warn(fmt.Sprintf("%s: %s %s", name, f.GetNode(), f.GetMessage()),
-					"let all nodes through the server's firewall, and check the node's routes"))
+					"let that node through the server's firewall, and check its routes; "+
+						"if only some nodes can reach the server, name them with --backend-constraint-add"))
 			}
 		}
 	}
@@ -40,7 +46,7 @@ func Backends(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	}
 	var old []string
 	for _, x := range c.Nodes {
-		if x.Level < spec.LevelBackends {
+		if int(x.Level) < level {
 			old = append(old, x.Name)
 		}
 	}

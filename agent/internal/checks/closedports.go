@@ -53,7 +53,9 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View, 
 				out = append(out, blockedPort(int(p.Published), closed,
 					fmt.Sprintf("let the clients that should reach it pass that chain; 'shoal trace CLIENT %s' shows how", netip.AddrPortFrom(to, p.Published))))
 			case p.Floating == "" && !p.Addr.IsValid(): // one port stands for all
-				out, others = append(out, noWayBack(ctx, tracer, n, client, others, p)...), nil
+				out, others = append(out, noWayBack(ctx, tracer, n, others, p)...), nil
+			case p.Floating != "":
+				out = append(out, noWayBack(ctx, tracer, n, []netip.Addr{to}, p)...)
 			}
 		}
 	}
@@ -83,14 +85,13 @@ func otherAddrs(v *spec.View) (out []netip.Addr) {
 	return out[:min(len(out), maxOtherAddrs)]
 }
 
-// noWayBack reports the addresses at which a published port's answers don't find back to a client.
-func noWayBack(
-	ctx context.Context, tracer trace.Walker, n trace.Node, client netip.Addr, addrs []netip.Addr, p spec.Port,
-) (out []doctor.Finding) {
+// noWayBack reports the addresses at which a published port's answers don't find back to a client behind a router. A node
+// without any route to such a client has none.
+func noWayBack(ctx context.Context, tracer trace.Walker, n trace.Node, addrs []netip.Addr, p spec.Port) (out []doctor.Finding) {
 	for _, to := range addrs {
-		r, err := tracer.Walk(ctx, &shoalv1.TraceRequest{Outside: true, Protocol: p.Protocol, Src: client.String(),
+		r, err := tracer.Walk(ctx, &shoalv1.TraceRequest{Outside: true, Protocol: p.Protocol, Src: farClient(to).String(),
 			SrcPort: 40000, Dst: to.String(), DstPort: uint32(p.Published)}, n)
-		if err == nil && causeof.Trace(r).Code == cause.NoWayBack {
+		if err == nil && causeof.Trace(r).Code == cause.NoWayBack && routesTo(farClient(to), to) {
 			out = append(out, blockedPort(int(p.Published), fmt.Sprintf("published ports are closed at %s: %s", to, r.GetReason()), r.Hint))
 		}
 	}
@@ -114,12 +115,23 @@ func closedRouteFindings(ctx context.Context, tracer trace.Walker, v *spec.View,
 	return out
 }
 
+// farClient returns an address of the Internet, in the family of another.
+func farClient(like netip.Addr) netip.Addr {
+	if like.Is6() {
+		return netip.MustParseAddr("2001:db8::1")
+	}
+	return netip.MustParseAddr("203.0.113.1")
+}
+
+// routesTo reports whether the node's own programs have a route to a client from one of its addresses. It sends nothing.
+func routesTo(client, from netip.Addr) bool {
+	c, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(from, 0)), net.UDPAddrFromAddrPort(netip.AddrPortFrom(client, 9)))
+	return err == nil && c.Close() == nil
+}
+
 // someClient returns an address that the node has a route to.
 func someClient(v *spec.View) netip.Addr {
-	client := netip.MustParseAddr("203.0.113.1")
-	if v.Underlay.Addr.Is6() {
-		client = netip.MustParseAddr("2001:db8::1")
-	}
+	client := farClient(v.Underlay.Addr)
 	for _, p := range v.Peers {
 		if p.ID != v.Self {
 			client = p.Addr

@@ -17,9 +17,38 @@ import (
 func Subnets(routes func() []netip.Prefix) doctor.Check {
 	return func(_ context.Context, n *doctor.Node, r *doctor.Report) {
 		if a := n.Assignment(); a != nil && routes != nil {
-			r.Add("subnets", subnetFindings(a.Networks, routes(), nodeAddrs(n.Self, a))...)
+			own := subnetFindings(a.Networks, routes(), nodeAddrs(n.Self, a))
+			if others := clusterMisfits(n, own[0].Status == "ok"); own[0].Status == "ok" && len(others) > 0 {
+				own = others
+			} else {
+				own = append(own, others...)
+			}
+			r.Add("subnets", own...)
 		}
 	}
+}
+
+// clusterMisfits reports the services that don't fit the addresses of the nodes, and with overlaps also such networks.
+func clusterMisfits(n *doctor.Node, overlaps bool) (out []doctor.Finding) {
+	c := n.Cluster()
+	for i := 0; overlaps && i < len(c.Networks); i++ {
+		for _, text := range c.Networks[i].GetWarnings() {
+			out = append(out, doctor.Warn(text, otherSubnet(c.Networks[i].GetName())))
+		}
+	}
+	for _, s := range c.Services {
+		for _, text := range s.GetMisfits() {
+			out = append(out, doctor.Warn("service "+s.GetSpec().GetName()+": "+text, ""))
+		}
+	}
+	return out
+}
+
+func otherSubnet(network string) string {
+	if network == spec.DefaultNetwork { // it can't be removed
+		return "put the tasks that need these machines on another network"
+	}
+	return "create the network again with another --subnet"
 }
 
 // subnetFindings reports networks whose subnets overlap routes of the host. nodes are the nodes'
@@ -34,14 +63,14 @@ func subnetFindings(nets []spec.Network, routes []netip.Prefix, nodes []netip.Ad
 			i := slices.IndexFunc(routes, func(r netip.Prefix) bool { return s.Overlaps(r) && slices.ContainsFunc(nodes, r.Contains) })
 			if i >= 0 {
 				out = append(out, doctor.Warn(fmt.Sprintf("subnet %s of network %s overlaps %s, where the nodes are, so tasks on that network can't reach machines there, and published ports may fail", s, n.Name, routes[i]),
-					"create the network again with another --subnet"))
+					otherSubnet(n.Name)))
 				continue
 			}
 			if i = slices.IndexFunc(routes, s.Overlaps); i < 0 {
 				continue
 			}
 			out = append(out, doctor.Warn(fmt.Sprintf("subnet %s of network %s overlaps this node's route to %s, so tasks on that network can't reach machines there, and published ports may fail", s, n.Name, routes[i]),
-				"create the network again with another --subnet"))
+				otherSubnet(n.Name)))
 		}
 	}
 	slices.SortFunc(out, func(a, b doctor.Finding) int { return strings.Compare(a.Message, b.Message) })

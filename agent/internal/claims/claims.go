@@ -40,7 +40,7 @@ const (
 	claimTimeout = time.Second           // of one
 	claimAgain   = 2 * time.Second       // between those about what was given before
 	claimGrace   = assignment.AloneAfter // of managers that have answered before, and don't
-	claimRest    = 15                    // in a large cluster, only every so many of those is asked
+	claimRest    = 15                    // in a large or calm cluster, only every so many of those is asked
 	claimBatch   = 1000                  // claims in one
 	claimPerNode = 100                   // of them, of one node: none keeps the others waiting
 	claimOld     = 50                    // of those that are asked about again
@@ -335,7 +335,7 @@ func (c *claims) answered(keys []claimKey, eps []spec.Endpoint, no map[uint32]bo
 	return changed
 }
 
-// rested has claimGrace begin with the first question that got no answer. In a large cluster
+// rested has claimGrace begin with the first question that got no answer. In a large or calm cluster
 // the last answer may be old only because nothing was asked.
 func (c *claims) rested(asked time.Time) {
 	c.mu.Lock()

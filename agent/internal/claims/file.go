@@ -85,10 +85,10 @@ func (v *Verifier) loadGiven() {
 func (v *Verifier) Keep(ctx context.Context) {
 	const every, share = 2 * time.Second, 20
 	defer v.saveGiven()
-	for wait := every; sleep.For(ctx, wait); {
+	for wait := sleep.UntilBeat(every); sleep.For(ctx, wait); {
 		began := time.Now()
 		v.saveGiven()
-		wait = max(every, share*time.Since(began))
+		wait = max(sleep.UntilBeat(every), share*time.Since(began))
 	}
 }
 

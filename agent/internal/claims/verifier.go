@@ -29,7 +29,10 @@ type Config struct {
 	Assignment    func() *assignment.Assignment
 	Changed       func()      // is called when a verdict asks for a new View
 	Saved         func(error) // gets the result of each write of given.json
-	Log           *slog.Logger
+	// Resting and Stretch are those of report.Reporter. They may be nil.
+	Resting func() bool
+	Stretch func(time.Duration) time.Duration
+	Log     *slog.Logger
 }
 
 // Verifier decides which endpoints of other nodes count in this node's Views.
@@ -68,9 +71,9 @@ func (v *Verifier) Withheld(networks []string) bool { return v.claims.withheld(n
 
 // Run asks the managers until ctx ends.
 func (v *Verifier) Run(ctx context.Context) {
-	t := time.NewTicker(claimAgain)
+	t := time.NewTimer(claimAgain)
 	defer t.Stop()
-	failed, disputed := false, false
+	failed, disputed, rested := false, false, false
 	for ticks := rand.N(claimRest); ; {
 		old := false
 		select {
@@ -78,9 +81,13 @@ func (v *Verifier) Run(ctx context.Context) {
 			return
 		case <-v.claims.wake:
 		case <-t.C:
+			if t.Reset(claimAgain); !v.cfg.Assignment().IsLarge() {
+				t.Reset(sleep.UntilBeat(claimAgain))
+			}
 			ticks++
+			rested = v.cfg.Assignment().IsLarge() || v.cfg.Resting != nil && v.cfg.Resting()
 			disputed = disputed && v.claims.disputed()
-			if old = !v.cfg.Assignment().IsLarge() || ticks%claimRest == 0 || disputed; !old {
+			if old = !rested || ticks%claimRest == 0 || disputed; !old {
 				continue
 			}
 		}
@@ -90,7 +97,7 @@ func (v *Verifier) Run(ctx context.Context) {
 		}
 		asked := time.Now()
 		no, err := v.askClaims(ctx, eps)
-		if err != nil && !failed && v.cfg.Assignment().IsLarge() {
+		if err != nil && !failed && (rested || v.cfg.Assignment().IsLarge()) {
 			v.claims.rested(asked)
 		}
 		failed, disputed = err != nil, disputed || len(no) > 0
@@ -118,7 +125,11 @@ func (v *Verifier) askClaims(ctx context.Context, eps []spec.Endpoint) (no map[u
 		}
 		req.Claims = append(req.Claims, x)
 	}
-	ctx, cancel := context.WithTimeout(ctx, v.cfg.Assignment().Patience(claimTimeout))
+	limit := v.cfg.Assignment().Patience(claimTimeout)
+	if v.cfg.Stretch != nil {
+		limit = v.cfg.Stretch(limit)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	resp, err := v.cfg.Managers.CheckEndpoints(ctx, connect.NewRequest(req))
 	if err != nil {

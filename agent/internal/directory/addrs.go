@@ -79,3 +79,14 @@ func (d *Directory) Liveness() map[string]spec.Liveness {
 	}
 	return out
 }
+
+// NameAt returns the name of the node with a control address, or "".
+func (d *Directory) NameAt(addr string) string {
+	a := d.cfg.Assignment()
+	for i := 0; a != nil && i < len(a.Nodes); i++ {
+		if n := &a.Nodes[i]; netip.AddrPortFrom(n.Addr, uint16(n.ControlPort)).String() == addr {
+			return n.Name
+		}
+	}
+	return ""
+}

@@ -66,7 +66,7 @@ const keepRetry = time.Second
 
 // Retry calls save once a second while a file can't be saved, until ctx ends.
 func (k *Files) Retry(ctx context.Context, save func()) {
-	for sleep.For(ctx, keepRetry) {
+	for sleep.Beat(ctx, keepRetry) {
 		if k.Err() != nil {
 			save()
 		}

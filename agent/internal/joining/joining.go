@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -44,7 +45,8 @@ func ClusterOf(c *shoalv1.Cluster) (state.Cluster, error) {
 	if c.GetId() == "" {
 		return state.Cluster{}, errors.New("the manager's answer has no cluster ID")
 	}
-	out := state.Cluster{ID: c.Id, SubnetSize: int(c.SubnetSize), DataPathPort: int(c.DataPathPort), Encrypt: c.Encrypt, Mesh: c.GetMesh()}
+	out := state.Cluster{ID: c.Id, SubnetSize: int(c.SubnetSize), DataPathPort: int(c.DataPathPort), Encrypt: c.Encrypt, Mesh: c.GetMesh(),
+		MeshIsolation: c.GetMeshIsolation()}
 	for _, p := range c.AddressPools {
 		pfx, err := netip.ParsePrefix(p)
 		if err != nil {
@@ -87,4 +89,21 @@ func Explain(remote string, err error) error {
 			fmt.Errorf("no manager answers at %s: check the address, and that port %s/tcp is open to this node: %w", remote, port, err))
 	}
 	return err
+}
+
+// Overlaps warns of each of the cluster's subnets that overlaps a route of this machine. routes may be nil.
+func Overlaps(subnets map[string]string, routes func() []netip.Prefix) (out []string) {
+	if routes == nil {
+		return nil
+	}
+	own := routes()
+	for text, name := range subnets {
+		sub, _ := netip.ParsePrefix(text) // an invalid one overlaps nothing
+		if i := slices.IndexFunc(own, sub.Overlaps); i >= 0 {
+			out = append(out, fmt.Sprintf("subnet %s of network %s overlaps this machine's route to %s, so tasks on that network "+
+				"can't reach machines there: put those that need to on a network with another --subnet", sub, name, own[i]))
+		}
+	}
+	slices.Sort(out)
+	return out
 }

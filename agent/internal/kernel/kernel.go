@@ -15,4 +15,5 @@ type Reader struct {
 	DataPath string // name of the data path of virtual IPs
 	// ReadDrops reads the counters of the rules that drop packets. It may be nil.
 	ReadDrops func(context.Context) ([]overlay.Drop, error)
+	PlainTCP  func(netns, node string) string // see trace.Node
 }

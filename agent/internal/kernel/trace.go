@@ -13,7 +13,7 @@ import (
 func (k *Reader) TraceNode(ctx context.Context, vxlanPort int) trace.Node {
 	v := k.Data.View()
 	n := ownnet.Places(v)
-	n.VXLANPort, n.Peers = vxlanPort, map[netip.Addr]string{}
+	n.VXLANPort, n.Peers, n.PlainTCP = vxlanPort, map[netip.Addr]string{}, k.PlainTCP
 	if v == nil {
 		return n
 	}

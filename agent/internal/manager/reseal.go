@@ -17,7 +17,7 @@ const (
 
 // followAutolock copies the manager's store when autolock is switched on or off. It ends with the manager.
 func (h *Host) followAutolock(ctx context.Context, mgr *control.Manager) {
-	for sleep.For(ctx, lockLook) {
+	for sleep.Beat(ctx, 2*lockLook) {
 		change, due := mgr.Autolock().Change()
 		h.mu.Lock()
 		due = due && time.Since(h.resealFailed) > lockRetry

@@ -205,7 +205,7 @@ func (w *Watcher) working() []spec.Peer {
 
 // watchCards tries TCP to nodes when their paths begin to work, as after a join or a boot, and then now and again.
 func (w *Watcher) watchCards(ctx context.Context) {
-	for w.cfg.OpenProber != nil && sleep.For(ctx, pathIdle) {
+	for w.cfg.OpenProber != nil && sleep.Beat(ctx, pathBeat) {
 		w.tryTCP(ctx, w.cards.due(w.working(), time.Now()))
 	}
 }

@@ -21,12 +21,16 @@ import (
 // there are up to 32 such nodes, after 17 where there are 1,000, and works again
 // after one or two.
 //
+// A path without traffic is probed less often, until it misses an answer.
+//
 // An echo has to get there and back, as what is sent by a VIP has to: a path of which
 // one direction is dead is dead for both ends.
 const (
 	pathTick      = 100 * time.Millisecond
-	pathIdle      = 500 * time.Millisecond // between looks, while there is nobody to probe
+	pathIdle      = 500 * time.Millisecond // between attempts at what has failed
+	pathBeat      = time.Second            // between looks, while no path is watched
 	pathInterval  = 500 * time.Millisecond // between probes of one node, where there are few
+	pathRest      = 2 * time.Second        // the same without traffic; in the mesh five times that
 	pathRate      = 64                     // probes per second of nodes in no doubt, and as many of dark ones
 	pathBurst     = 32                     // probes per tick at most
 	pathWait      = 500 * time.Millisecond // for an answer
@@ -63,7 +67,9 @@ type Prober interface {
 type paths struct {
 	mu    sync.Mutex
 	peers map[string]*pathPeer // by node ID
-	last  time.Time            // tick
+	due   time.Time            // of the next tick
+	// watched are the nodes that traffic goes to; nil: all.
+	watched map[string]bool
 	// asked is when a replica last began to wait for the paths. worked is when the newest answered probe was sent.
 	asked, worked time.Time
 }
@@ -79,8 +85,9 @@ type pathPeer struct {
 	late       bool // while awaiting, an answer came to an earlier probe
 	misses     int  // in a row
 	limit      int  // of these, for the path to be dead
-	good       int  // answers in a row
-	need       int  // of these, for a dead path to be well
+	rest       time.Duration
+	good       int // answers in a row
+	need       int // of these, for a dead path to be well
 	dark       bool
 	since      time.Time // of the last change of dark
 	answered   bool      // ever
@@ -137,8 +144,8 @@ func (p *paths) follow(v *spec.View) {
 			p.peers[x.ID] = &pathPeer{to: to, addr: x.Addr, need: pathGood, unmeasured: true}
 		}
 		o := p.peers[x.ID]
-		if o.name, o.limit = x.Name, pathMisses; distance.Meshed(own.Addr, x.Addr) {
-			o.limit = meshMisses
+		if o.name, o.limit, o.rest = x.Name, pathMisses, pathRest; distance.Meshed(own.Addr, x.Addr) {
+			o.limit, o.rest = meshMisses, 5*pathRest
 		}
 	}
 	for id := range p.peers {
@@ -199,9 +206,9 @@ func few(every time.Duration, n int) time.Duration {
 func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	late := now.Sub(p.last)
-	stalled := !p.last.IsZero() && late > pathLate
-	p.last = now
+	late := now.Sub(p.due) + pathTick
+	stalled := !p.due.IsZero() && late > pathLate
+	p.due = now.Add(pathTick)
 	dark := 0
 	for _, x := range p.peers {
 		if x.dark {
@@ -211,7 +218,7 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 	well, dead := few(pathInterval, len(p.peers)-dark), few(pathDark, dark)
 	// In the order of a map, which is another each time: who comes last has no
 	// place in a burst.
-	for _, x := range p.peers {
+	for id, x := range p.peers {
 		if x.unmeasured {
 			x.unmeasured = false
 			// Spread, so that nodes that learn of each other at once don't ask at once.
@@ -248,6 +255,8 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 			due = dead
 		case x.misses > 0, p.worked.Before(p.asked) && len(out) < pathWitnesses:
 			due = 0
+		case p.rests(id, x):
+			due = max(x.rest, 4*well) - pathTick
 		}
 		if now.Sub(x.sent) >= due && len(out) < pathBurst {
 			if x.seq++; x.first.IsZero() {
@@ -258,6 +267,34 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 		}
 	}
 	return out, changed
+}
+
+// watch sets the nodes that traffic goes to.
+func (p *paths) watch(nodes []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.watched = make(map[string]bool, len(nodes))
+	for _, id := range nodes {
+		p.watched[id] = true
+	}
+}
+
+// rests reports whether a path works and has no traffic. p.mu is held.
+func (p *paths) rests(id string, x *pathPeer) bool {
+	return p.watched != nil && !p.watched[id] && x.answered && x.misses == 0 && !x.dark
+}
+
+// pause returns the time from a tick to the next. While all paths rest, that is a beat, which also reads their answers.
+func (p *paths) pause(now time.Time, beat time.Duration) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, x := range p.peers {
+		if !p.rests(id, x) {
+			return pathTick
+		}
+	}
+	p.due = now.Add(beat)
+	return beat
 }
 
 // answer notes one. changed: a path is well again.

@@ -30,6 +30,8 @@ type Config struct {
 	// Announce tells the other nodes this node's MTU, and whether it answers probes.
 	Announce func(mtu int, answers bool)
 	Changed  func() // is called when a path dies or works again, or the verdict on the card changes
+	// Watch gets the nodes whose death a client of this node would notice, whenever they are others.
+	Watch func(nodes []string)
 	// Reread has the overlay read the kernel soon, and so leads to a call of Observed.
 	Reread func()
 	// VolatileDir keeps the verdict on the network card until the machine boots; empty: nothing does.
@@ -37,6 +39,7 @@ type Config struct {
 
 	// The functions below may be nil. See agent.Config.
 	OpenProber      func(netns string) (Prober, error)
+	Taps            Taps // nil: all networks count as busy
 	UnderlayMTU     func() int
 	UnderlayDevices func() []string
 	Unheard         func() []netip.Addr
@@ -50,6 +53,8 @@ type Watcher struct {
 	cfg     Config
 	paths   *paths
 	hurry   chan struct{} // size 1
+	stir    chan struct{} // size 1: other nodes are watched
+	traffic traffic
 	broken  broken
 	tunnels tunnels
 	cards   cards
@@ -57,7 +62,13 @@ type Watcher struct {
 
 // New returns a Watcher. It probes nobody before Run and Follow.
 func New(cfg Config) *Watcher {
-	w := &Watcher{cfg: cfg, paths: newPaths(), hurry: make(chan struct{}, 1)}
+	w := &Watcher{cfg: cfg, paths: newPaths(), hurry: make(chan struct{}, 1), stir: make(chan struct{}, 1)}
+	w.traffic = traffic{taps: cfg.Taps, instance: cfg.Instance, changed: make(chan struct{}, 1), idle: map[string]bool{},
+		watch: func(nodes []string) {
+			cfg.Watch(nodes)
+			w.paths.watch(nodes)
+			wake.Up(w.stir)
+		}}
 	w.cards = cards{probing: make(chan struct{}, 1), tried: map[string]cardTry{}, spoiled: w.loadSpoiled()}
 	return w
 }
@@ -66,6 +77,7 @@ func New(cfg Config) *Watcher {
 func (w *Watcher) Follow(v *spec.View) {
 	w.paths.follow(v)
 	w.paths.darken(v)
+	w.traffic.follow(v)
 }
 
 // Probed waits until each path that is probed has worked, or is dead. If WireGuard reaches no node, it also waits
@@ -124,6 +136,13 @@ func (w *Watcher) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { w.watchCards(ctx) })
+	if w.cfg.Taps != nil {
+		wg.Go(func() {
+			if err := w.traffic.run(ctx); ctx.Err() == nil {
+				w.cfg.Log.Warn("can't tell idle networks from busy ones; watching all nodes closely", "error", err)
+			}
+		})
+	}
 	guess := deviceMTU(w.cfg.Self().Addr)
 	var tried, hurried, serve time.Time
 	serving := false
@@ -134,6 +153,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
+		case <-w.stir:
 		case <-w.hurry:
 			tried, hurried = time.Time{}, time.Now()
 			w.paths.hurry(hurried)
@@ -155,10 +175,11 @@ func (w *Watcher) Run(ctx context.Context) {
 		_, probed := w.paths.dark()
 		if probed == 0 || w.cfg.OpenProber == nil {
 			shut()
-			timer.Reset(pathIdle)
+			timer.Reset(sleep.UntilBeat(pathBeat))
 			continue
 		}
-		if timer.Reset(pathTick); time.Since(hurried) < pathTick && !w.paths.settled(hurried) {
+		hurries := time.Since(hurried) < pathTick && !w.paths.settled(hurried)
+		if timer.Reset(pathTick); hurries {
 			timer.Reset(pathHurry)
 		}
 		if conn == nil {
@@ -186,6 +207,9 @@ func (w *Watcher) Run(ctx context.Context) {
 			if err := conn.Send(x.to, x.seq); err != nil {
 				w.cfg.Log.Debug("VXLAN probe failed", "to", x.to, "error", err)
 			}
+		}
+		if !hurries {
+			timer.Reset(w.paths.pause(time.Now(), sleep.UntilBeat(pathBeat)))
 		}
 		if changed || dead {
 			w.pathsChanged()

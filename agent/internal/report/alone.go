@@ -22,13 +22,15 @@ func (r *Reporter) Alone(t spec.Task, end spec.TaskStatus) (delay time.Duration,
 		return 0, false
 	}
 	sp := s.Spec
-	return sp.RestartWaitAfter(end.State, t.Attempt+1),
-		sp.Restarts(end.State) && (sp.RestartMax == 0 || t.Attempt < sp.RestartMax)
+	if ok = sp.Restarts(end.State) && (sp.RestartMax == 0 || t.Attempt < sp.RestartMax); ok && r.withdraw != nil {
+		r.withdraw() // a report that waits for a leader would have the replica replaced
+	}
+	return sp.RestartWaitAfter(end.State, t.Attempt+1), ok
 }
 
 // deserted reports whether no manager has answered for so long that the node acts without them. r.mu is held.
 func (r *Reporter) deserted() bool {
-	return time.Since(r.answered) >= assignment.AloneAfter+r.cfg.Assignment().ReportEvery()-assignment.ReportInterval
+	return r.silence() >= assignment.AloneAfter+r.cfg.Assignment().ReportEvery()-assignment.ReportInterval
 }
 
 // Unheard reports whether the managers don't get this node's reports: none has answered since the node started, or
@@ -39,16 +41,18 @@ func (r *Reporter) Unheard() bool {
 	return r.answered.Equal(r.began) || r.deserted()
 }
 
-// Answered notes that a manager has answered.
-func (r *Reporter) Answered() {
-	r.mu.Lock()
-	r.answered = time.Now()
-	r.mu.Unlock()
-}
-
-// Silence returns how long no manager has answered.
+// Silence returns how long the managers have owed an answer.
 func (r *Reporter) Silence() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return time.Since(r.answered)
+	return r.silence()
+}
+
+// silence leaves a rest out, unless the node has reported since. r.mu is held.
+func (r *Reporter) silence() time.Duration {
+	silence := time.Since(r.answered) - r.rest
+	if !r.asked.IsZero() {
+		silence = max(silence, min(time.Since(r.asked), time.Since(r.answered)))
+	}
+	return max(silence, 0)
 }

@@ -87,10 +87,16 @@ type Reporter struct {
 
 	mu       sync.Mutex
 	acked    map[string]spec.TaskStatus
-	halting  bool      // the machine goes down
-	began    time.Time // when the node started
-	answered time.Time // when a manager last answered, or the node started
-	follows  uint64    // index of the newest assignment that the kernel follows
+	halting  bool               // the machine goes down
+	began    time.Time          // when the node started
+	answered time.Time          // when a manager last answered, or the node started
+	follows  uint64             // index of the newest assignment that the kernel follows
+	rest     time.Duration      // for which the leader's next message may take
+	asked    time.Time          // since when a report waits for its answer; zero: none does
+	withdraw context.CancelFunc // ends the last report
+	pace     pace
+
+	last *shoalv1.ReportRequest // that the leader has acknowledged; only Run uses it
 }
 
 // New returns a Reporter. It sends nothing before Run.
@@ -138,26 +144,38 @@ func (r *Reporter) Halt() {
 	r.Wake()
 }
 
-// Run sends reports until ctx ends: when Wake is called, and as a sign of life.
+// Run sends reports until ctx ends: when Wake is called, and as a sign of life. A node that rests makes its reports, too,
+// but sends only those with news.
 func (r *Reporter) Run(ctx context.Context, node Node) {
-	ticker := time.NewTicker(assignment.ReportInterval)
-	defer ticker.Stop()
-	for {
+	timer := time.NewTimer(assignment.ReportInterval)
+	defer timer.Stop()
+	for due := time.Now().Add(assignment.ReportInterval); ; {
+		waits, woken := time.Now().Before(due), false
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.wake:
-		case <-ticker.C:
+			woken = true
+		case <-timer.C:
+			if waits {
+				r.noteWaking(time.Since(due))
+			}
 		}
 		if r.cfg.Assignment().IsLarge() && !sleep.Behind(ctx, assignment.ReportInterval/2) {
 			return
 		}
 		select {
 		case <-r.wake: // this report has it
+			woken = true
 		default:
 		}
-		ticker.Reset(r.cfg.Assignment().ReportEvery())
-		if err := r.report(ctx, node); err != nil && ctx.Err() == nil {
+		wait := r.cfg.Assignment().ReportEvery()
+		if !r.cfg.Assignment().IsLarge() { // so many nodes must not report at the same moment
+			wait = sleep.UntilBeat(wait)
+		}
+		due = time.Now().Add(wait)
+		timer.Reset(wait)
+		if err := r.report(ctx, node, woken); err != nil && ctx.Err() == nil {
 			r.cfg.Log.Debug("report failed", "error", err)
 			if apierr.Removed(err) {
 				node.Evicted(err.Error())
@@ -170,8 +188,8 @@ func (r *Reporter) Run(ctx context.Context, node Node) {
 	}
 }
 
-// report sends one report.
-func (r *Reporter) report(ctx context.Context, node Node) error {
+// report sends one report, if it is wanted or has news.
+func (r *Reporter) report(ctx context.Context, node Node, wanted bool) error {
 	req, examined := r.describe(), node.Examined()
 	req.TasksKnown = node.Tasks.Known() // before: what it says is in what follows
 	sent := node.Tasks.Statuses()
@@ -190,13 +208,17 @@ func (r *Reporter) report(ctx context.Context, node Node) error {
 	for _, add := range node.Parts {
 		add(req)
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.Patience(reportTimeout))
+	if !wanted && r.Resting() && sameReport(req, r.last) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.Stretch(a.Patience(reportTimeout)))
 	defer cancel()
+	ended := r.ask(cancel)
 	resp, err := r.cfg.Managers.Report(ctx, connect.NewRequest(req))
-	if err != nil {
+	if ended(err); err != nil {
 		return err
 	}
-	r.Answered()
+	r.last = req
 	node.Reported(req, resp.Msg)
 	if examined {
 		r.setKnown()

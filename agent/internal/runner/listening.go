@@ -48,9 +48,7 @@ func (r *runner) watchListening(ctx context.Context, t spec.Task) {
 		now := time.Now()
 		idle := now.Sub(run) >= readyTimeout
 		maybe := ports.look(up.Maybe, now) || idle && !heard && up.Serves == 0 && r.forwarding(t)
-		// All tasks look at the same moment, so that an idle agent wakes up once.
-		every := cmp.Or(r.cfg.Poll, listenInterval)
-		wait := every - now.Sub(r.began)%every
+		wait := sleep.UntilBeat(cmp.Or(r.cfg.Poll, listenInterval))
 		serves := err == nil && up.Serves > 0
 		if !serves {
 			opens = opening{}

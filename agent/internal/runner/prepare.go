@@ -27,7 +27,7 @@ func (r *runner) prepare(
 		return t, sb, err
 	}
 	sb = spec.Sandbox{Task: t.ID, Name: t.Name, Foreign: t.Spec.Owner.Foreign(), Handover: r.handover(t, running),
-		NoLoopback6: t.Spec.DisablesIPv6("lo")}
+		NoLoopback6: t.Spec.DisablesIPv6("lo"), Sysctls: t.Spec.Sysctls}
 	var made runtime.Sandbox
 	if found != nil {
 		made = found.Sandbox

@@ -124,7 +124,6 @@ type Tasks struct {
 
 	blobs *blobStore
 
-	began   time.Time
 	ctx     context.Context    // of the tasks' sockets for Docker's API
 	work    context.Context    // of every runner; it ends with ctx, or before it by freeze
 	endWork context.CancelFunc // of work
@@ -147,7 +146,7 @@ func New(cfg Config) *Tasks {
 
 // Begin connects the tasks to their node. Their runners and servers end with ctx.
 func (m *Tasks) Begin(ctx context.Context, node Node) {
-	m.node, m.ctx, m.began = node, ctx, time.Now()
+	m.node, m.ctx = node, ctx
 	m.work, m.endWork = context.WithCancel(ctx)
 }
 

@@ -18,8 +18,12 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// streamSilence is how long a stream may be silent. The leader sends a message each second.
+// streamSilence is how long a stream may be silent. The leader sends a message each second, unless it has
+// announced a rest.
 const streamSilence = 5 * time.Second
+
+// restMost bounds the rest that a leader can announce.
+const restMost = time.Minute
 
 // Managers is the call that a Stream makes to the leader.
 type Managers interface {
@@ -35,11 +39,14 @@ type Stream struct {
 	Latest func() (a *Assignment, fresh bool)
 	// Replaced returns a channel that is closed when other calls have found a new leader.
 	Replaced func() <-chan struct{}
-	Answered func()              // is called for each message
-	Opened   func()              // is called for the first message of each stream, which may be a new leader's
-	Take     func(*Assignment)   // gets each new assignment
-	Evicted  func(reason string) // is called when the managers no longer know this node
-	Log      *slog.Logger
+	// Answered is called for each message, with the time that the leader's next one may take. 0: a second.
+	Answered func(rest time.Duration)
+	// Stretch lengthens a wait while the node or its leader is slow.
+	Stretch func(time.Duration) time.Duration
+	Opened  func()              // is called for the first message of each stream, which may be a new leader's
+	Take    func(*Assignment)   // gets each new assignment
+	Evicted func(reason string) // is called when the managers no longer know this node
+	Log     *slog.Logger
 
 	wg sync.WaitGroup
 }
@@ -68,7 +75,7 @@ func (s *Stream) Run(ctx context.Context) {
 // follow follows one stream. With resume, it keeps the list of nodes that it has: a new
 // leader of 1,000 nodes would have to send a million.
 func (s *Stream) follow(ctx context.Context, resume bool) error {
-	req := &shoalv1.AssignmentsRequest{Node: s.Node, Deltas: true}
+	req := &shoalv1.AssignmentsRequest{Node: s.Node, Deltas: true, Rests: true}
 	var had *Assignment
 	if now, fresh := s.Latest(); resume && fresh {
 		req.NodesSince, had = now.Index, now
@@ -76,7 +83,7 @@ func (s *Stream) follow(ctx context.Context, resume bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// The stream is silent only when its connection, or its leader, is gone.
-	silent := time.AfterFunc(3*streamSilence, cancel) // the forwarder may first look for a leader
+	silent := time.AfterFunc(s.Stretch(3*streamSilence), cancel) // the forwarder may first look for a leader
 	defer silent.Stop()
 	stream, err := s.Managers.Assignments(ctx, connect.NewRequest(req))
 	if err != nil {
@@ -86,10 +93,11 @@ func (s *Stream) follow(ctx context.Context, resume bool) error {
 	first := true
 	var a *Assignment // as this stream told it
 	for stream.Receive() {
-		s.Answered()
 		msg := stream.Msg()
+		rest := time.Duration(min(max(msg.GetRestMs(), 0), restMost.Milliseconds())) * time.Millisecond
+		s.Answered(rest)
 		now, _ := s.Latest()
-		silent.Reset(streamSilence * control.StreamPace(msg.Large || msg.Unchanged && now.IsLarge()))
+		silent.Reset(rest + s.Stretch(streamSilence*control.StreamPace(msg.Large || msg.Unchanged && now.IsLarge())))
 		if first {
 			s.endWithLeader(ctx, cancel)
 			s.Opened()

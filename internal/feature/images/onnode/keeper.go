@@ -100,7 +100,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 	every := min(imagesEvery, max(k.cfg.TTL, containersEvery))
 	next := time.Now().Add(every)
-	for sleep.For(ctx, containersEvery) {
+	for sleep.Beat(ctx, containersEvery) {
 		look()
 		if ok, _ := k.state(); !ok || k.cfg.TTL <= 0 || time.Now().Before(next) {
 			continue

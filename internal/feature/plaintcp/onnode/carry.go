@@ -1,0 +1,96 @@
+package onnode
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/shoalnet/shoal/internal/feature/plaintcp"
+)
+
+const (
+	keepaliveEvery = 200 * time.Millisecond
+	linger         = 200 * time.Millisecond // for the other side's last packets
+)
+
+// carry has the programs use an outer connection, and returns when they have stopped. inner is where this side of the
+// inner connection was. It closes conn.
+func (p *Part) carry(c *flow, conn net.Conn, inner plaintcp.Position, secret uint32) error {
+	opening, cancel := context.WithTimeout(c.ctx, openTime)
+	defer cancel()
+	carrier, err := p.cfg.Kernel.Carry(opening, conn, plaintcp.Terms{Flow: c.Flow, Position: inner, Self: c.self, Secret: secret})
+	if err != nil {
+		_ = conn.Close()
+		if errors.Is(err, context.DeadlineExceeded) {
+			return dropped
+		}
+		return err
+	}
+	defer func() { p.running.Go(func() { p.leave(conn, carrier) }) }()
+	defer carrier.Stop()
+	if err := confirm(opening, carrier); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	c.confirmed, c.pair.failure = time.Now(), ""
+	p.mu.Unlock()
+	return p.keep(c, carrier)
+}
+
+// confirm exchanges keepalives until each side has heard the other. The first ones may come before the other side's
+// programs have the connection.
+func confirm(ctx context.Context, carrier plaintcp.Carrier) error {
+	for wait := 2 * time.Millisecond; ; wait = min(2*wait, keepaliveEvery) {
+		s, stage := carrier.Status(), plaintcp.Calling
+		if s.End == plaintcp.Reset {
+			return dropped
+		} else if s.End != plaintcp.Open {
+			return nil
+		} else if s.Heard != plaintcp.Unheard {
+			stage = plaintcp.Confirmed
+		}
+		if err := carrier.Keepalive(stage, stage == plaintcp.Confirmed); err != nil || s.Heard == plaintcp.Confirmed {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return dropped
+		case <-carrier.Changed():
+		case <-time.After(wait):
+		}
+	}
+}
+
+// keep sends keepalives until an outer connection fails, idles, or may no longer be used.
+func (p *Part) keep(c *flow, carrier plaintcp.Carrier) error {
+	tick := time.NewTicker(keepaliveEvery)
+	defer tick.Stop()
+	for j := newJudge(time.Now()); ; {
+		s := carrier.Status()
+		p.count(c, j.last, s)
+		over, err := j.next(s, time.Now())
+		if over || c.ctx.Err() != nil || p.cfg.Kernel.Obstacle() != "" {
+			return err
+		}
+		if err := carrier.Keepalive(plaintcp.Confirmed, j.ahead(time.Now())); err != nil {
+			return err
+		}
+		select {
+		case <-c.ctx.Done():
+		case <-carrier.Changed():
+		case <-tick.C:
+		}
+	}
+}
+
+// leave tells the other side to stop, takes its last packets, and closes the connection. The socket goes first, so
+// that it never gets a packet of the programs.
+func (p *Part) leave(conn net.Conn, carrier plaintcp.Carrier) {
+	_ = carrier.Keepalive(plaintcp.Leaving, false) // else the other side notices the silence
+	time.Sleep(linger)
+	_ = conn.Close()
+	if err := carrier.Close(); err != nil {
+		p.cfg.Log.Debug("can't end an outer connection of plain TCP cleanly", "error", err)
+	}
+}

@@ -1,0 +1,147 @@
+package onnode
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
+	"github.com/shoalnet/shoal/internal/feature/plaintcp"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// flow is an inner connection that has an outer one, or is getting it.
+type flow struct {
+	plaintcp.Flow
+	peer   spec.Peer
+	pair   *pair
+	self   int  // this node's number
+	dialed bool // by this node
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	// Part.mu guards these.
+	confirmed time.Time // zero: not yet
+	bytes     uint64
+}
+
+// After a failure, a node opens no outer connection to the other one for firstPause. That doubles up to lastPause,
+// until a connection has lasted for provenAfter, or has ended well.
+const (
+	firstPause  = 500 * time.Millisecond
+	lastPause   = 30 * time.Second
+	provenAfter = 10 * time.Second
+)
+
+// pair is what this node knows of the path to another. Part.mu guards it.
+type pair struct {
+	pause   time.Duration // 0: nothing has failed lately
+	next    time.Time     // of the next attempt
+	failure failure       // the last; "": a connection was confirmed since
+	watch   *watch
+}
+
+func (r *pair) fail(kind failure, now time.Time) {
+	if r.failure = kind; r.pause == 0 || now.After(r.next) { // else several connections have failed together
+		r.pause = min(max(2*r.pause, firstPause), lastPause)
+		r.next = now.Add(r.pause)
+	}
+}
+
+// budget limits the outer connections that are opened for inner ones which end a moment later. One that carries
+// worthBytes costs nothing.
+type budget struct {
+	spent float64
+	at    time.Time
+}
+
+const (
+	budgetSize = 64
+	budgetRate = 2 // in a second
+	// worthBytes is what an outer connection has to carry to save the time of its opening.
+	worthBytes = 2 * plaintcp.BusyBytes
+)
+
+func (b *budget) take(now time.Time) bool {
+	b.spent, b.at = max(b.spent-now.Sub(b.at).Seconds()*budgetRate, 0), now
+	if b.spent+1 > budgetSize {
+		return false
+	}
+	b.spent++
+	return true
+}
+
+// admit returns a new flow if this node should open an outer connection for a busy one now, or nil.
+func (p *Part) admit(ctx context.Context, b plaintcp.Busy) *flow {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.view == nil || p.flows[b.Flow] != nil || b.Size < plaintcp.MinSize || b.Size > plaintcp.MaxSize {
+		return nil
+	}
+	i := slices.IndexFunc(p.view.Peers, func(n spec.Peer) bool { return n.Number == b.Node })
+	if i < 0 || !p.allows(b.Flow, p.view.Peers[i]) || !p.knows(p.view.Peers[i]) {
+		return nil
+	}
+	if len(p.flows) >= plaintcp.MaxConns {
+		p.counts.failures[full]++
+		return nil
+	}
+	now := time.Now()
+	if now.Before(p.pairWith(p.view.Peers[i]).next) || !b.Again && !p.budget.take(now) {
+		return nil
+	}
+	return p.add(ctx, b.Flow, p.view.Peers[i], true)
+}
+
+// knows reports whether a node's version has plain TCP.
+func (p *Part) knows(n spec.Peer) bool {
+	node := p.cfg.Assignment().Node(n.ID)
+	return node != nil && node.Level >= levels.PlainTCP
+}
+
+// pairWith returns what is known of the path to a node. p.mu is held.
+func (p *Part) pairWith(n spec.Peer) *pair {
+	if p.pairs[n.ID] == nil {
+		p.pairs[n.ID] = &pair{}
+	}
+	return p.pairs[n.ID]
+}
+
+// add begins a flow, and ends an earlier one of the same inner connection. p.mu is held.
+func (p *Part) add(ctx context.Context, f plaintcp.Flow, with spec.Peer, dialed bool) *flow {
+	if earlier := p.flows[f]; earlier != nil {
+		earlier.cancel(nil)
+	}
+	self, _ := p.view.Peer(p.view.Self)
+	c := &flow{Flow: f, peer: with, pair: p.pairWith(with), self: self.Number, dialed: dialed}
+	c.ctx, c.cancel = context.WithCancelCause(ctx)
+	p.flows[f] = c
+	return c
+}
+
+// end forgets a flow. err is why it has failed, or nil.
+func (p *Part) end(c *flow, err error) {
+	if c.ctx.Err() != nil { // then err only follows from that
+		if err = context.Cause(c.ctx); err == context.Canceled {
+			err = nil
+		}
+	}
+	c.cancel(nil)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.flows[c.Flow] == c {
+		delete(p.flows, c.Flow)
+	}
+	if c.bytes >= worthBytes && (err == nil || time.Since(c.confirmed) > provenAfter) && time.Now().After(c.pair.next) {
+		c.pair.pause = 0
+	}
+	if err == nil || failureOf(err) == crossed {
+		return
+	}
+	kind := failureOf(err)
+	if kind != c.pair.failure || kind == local {
+		p.cfg.Log.Info("a busy connection uses VXLAN instead of plain TCP", "peer", c.peer.Name, "reason", err)
+	}
+	p.counts.failures[kind]++
+	c.pair.fail(kind, time.Now())
+}
