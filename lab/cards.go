@@ -1,11 +1,12 @@
 package lab
 
 import (
-	"fmt"
+	"errors"
 	"strings"
 
-	"github.com/safchain/ethtool"
 	"github.com/vishvananda/netlink"
+
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // Values of Options.Cards.
@@ -17,34 +18,22 @@ const (
 	// on the cable fits the MTU and has its checksums, which the receiver checks.
 	// GRO stays off, because it marks the sums as right, and so hides a fault in how the kernel keeps them later.
 	CardsVirtio = "virtio"
+	// CardsCloud are veth devices that cost what the cards of most virtual machines do. They pass large packets of plain
+	// TCP whole, but the kernel has to split those of tunnels.
+	CardsCloud = "cloud"
 )
 
 // fitCard sets the offloads of one end of a node's cable, in the current namespace.
 func (l *Lab) fitCard(device netlink.Link) error {
-	if l.Cards != CardsVirtio || device.Type() != "veth" {
+	if l.Cards != CardsVirtio && l.Cards != CardsCloud || device.Type() != "veth" {
 		return nil
 	}
 	name := device.Attrs().Name
-	e, err := ethtool.NewEthtool()
-	if err != nil {
-		return fmt.Errorf("set the offloads of %s: %w", name, err)
+	if l.Cards == CardsVirtio {
+		return nl.SetFeatures(name, false, leavesWorkUndone)
 	}
-	defer e.Close()
-	// The names of the features differ between kernels.
-	have, err := e.FeaturesWithState(name)
-	if err != nil {
-		return fmt.Errorf("read the offloads of %s: %w", name, err)
-	}
-	want := map[string]bool{}
-	for feature, state := range have {
-		if state.Available && leavesWorkUndone(feature) {
-			want[feature] = false
-		}
-	}
-	if err := e.Change(name, want); err != nil {
-		return fmt.Errorf("set the offloads of %s: %w", name, err)
-	}
-	return nil
+	return errors.Join(nl.SetFeatures(name, false, func(feature string) bool { return strings.HasPrefix(feature, "tx-udp_tnl-") }),
+		nl.SetFeatures(name, name == card, func(feature string) bool { return feature == "rx-gro" }))
 }
 
 // leavesWorkUndone reports whether a feature lets a veth device skip what a card does: to sum or split packets.

@@ -87,7 +87,7 @@ type Options struct {
 	Sites []Site
 	// Mesh creates a cluster with the mesh. Only node1 is told which address to advertise.
 	Mesh bool
-	// Cards is what the nodes' veth devices behave like: CardsVeth or CardsVirtio; CardsVeth. The devices of a Cable
+	// Cards is what the nodes' veth devices behave like: CardsVeth, CardsVirtio or CardsCloud; CardsVeth. The devices of a Cable
 	// stay as they are.
 	Cards string
 	// Public gives the underlay public addresses. They are from the ranges for documentation, and never leave the lab.
@@ -266,8 +266,8 @@ func Up(ctx context.Context, o Options) (_ *Lab, err error) {
 	switch {
 	case !slices.Contains([]string{IPv4, IPv6, Dual}, o.IP):
 		return nil, fmt.Errorf("IP version %q: use %s, %s or %s", o.IP, IPv4, IPv6, Dual)
-	case !slices.Contains([]string{"", CardsVeth, CardsVirtio}, o.Cards):
-		return nil, fmt.Errorf("cards %q: use %s or %s", o.Cards, CardsVeth, CardsVirtio)
+	case !slices.Contains([]string{"", CardsVeth, CardsVirtio, CardsCloud}, o.Cards):
+		return nil, fmt.Errorf("cards %q: use %s, %s or %s", o.Cards, CardsVeth, CardsVirtio, CardsCloud)
 	case o.IP != IPv4 && o.MTU < minMTU6:
 		return nil, fmt.Errorf("MTU %d is too small for IPv6: use %d to %d bytes", o.MTU, minMTU6, maxMTU)
 	case os.Geteuid() != 0:

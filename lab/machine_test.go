@@ -81,7 +81,7 @@ func TestCards(t *testing.T) {
 			}
 		})
 	}
-	if _, err := Up(t.Context(), Options{Cards: "e1000"}); err == nil || !strings.Contains(err.Error(), "use veth or virtio") {
+	if _, err := Up(t.Context(), Options{Cards: "e1000"}); err == nil || !strings.Contains(err.Error(), "use veth, virtio or cloud") {
 		t.Errorf("unknown cards: %v", err)
 	}
 }
