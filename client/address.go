@@ -91,7 +91,8 @@ func (c *Client) AwaitAddress(ctx context.Context, id, node string) (*shoalv1.Ad
 		if !stuck {
 			hopeful = time.Now()
 		}
-		if time.Since(hopeful) > addressGrace || time.Since(began) > addressTimeout {
+		command := time.Duration(found[0].GetCommandTimeoutMs()) * time.Millisecond
+		if time.Since(hopeful) > addressGrace || time.Since(began) > addressTimeout+command {
 			return nil, fmt.Errorf("address %s: %s", found[0].GetName(), problem)
 		}
 	}

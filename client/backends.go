@@ -16,6 +16,9 @@ import (
 // backendPatience is how long a command waits for one of a service's backends to come up, after all have failed.
 const backendPatience = 5 * time.Second
 
+// leaderCheck is how long the leader's check of a backend may end after a node's.
+const leaderCheck = 500 * time.Millisecond
+
 // States of a [Backend] beside spec.BackendUp, spec.BackendDown, spec.BackendReplaced and spec.BackendDraining.
 const (
 	BackendChecking   = "checking"   // the first lookup or check is under way
@@ -90,6 +93,19 @@ func leavingBackends(s *shoalv1.Service) (n int) {
 	return n
 }
 
+// oneServerTwice returns two backends of a service that differ only in their one port.
+func oneServerTwice(s *shoalv1.Service) (first, second spec.Backend, found bool) {
+	all := spec.ServiceSpec{Backends: s.GetSpec().GetBackends()}.ParsedBackends()
+	for i, a := range all {
+		for _, b := range all[i+1:] {
+			if a.Host == b.Host && a.Addr == b.Addr && len(a.Ports())+len(b.Ports()) == 2 {
+				return a, b, true
+			}
+		}
+	}
+	return first, second, false
+}
+
 // lookAtBackends is Look for a service with backends. It works if one of them is up, so the others are warnings.
 func (t *Tracker) lookAtBackends(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, error) {
 	name, problems := s.GetSpec().GetName(), BackendProblems(s)
@@ -116,7 +132,14 @@ func (t *Tracker) lookAtBackends(s *shoalv1.Service, tasks []*shoalv1.Task) (Con
 	if !t.followed(s, &now, settled) {
 		return now, nil
 	}
+	if t.doubted = cmp.Or(t.doubted, time.Now()); len(s.GetFaults()) > 0 && time.Since(t.doubted) < leaderCheck {
+		return now, nil
+	}
 	done := Convergence{Line: now.Line, Done: true, Faults: slices.Clone(s.GetFaults())}
+	if first, second, twice := oneServerTwice(s); twice {
+		problems = append(problems, fmt.Sprintf("the backends %s and %s share all connections, whatever their port: "+
+			"if they are two ports of one server, use the one backend %[1]s,%[3]d", first, second, second.Port))
+	}
 	for _, p := range problems {
 		done.Faults = append(done.Faults, &shoalv1.NodeFault{Node: name, Message: p})
 	}

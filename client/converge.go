@@ -108,6 +108,8 @@ type Tracker struct {
 	back bool      // a rollback is what was asked for
 	up   time.Time // since when all tasks are as wanted
 	over time.Time // since when a slot is given up
+	// doubted is since when all nodes follow the backends. Their faults may be the first news of one that is down.
+	doubted time.Time
 
 	canary *awaitedCanary // nil: it waits for no canary
 }

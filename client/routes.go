@@ -22,7 +22,8 @@ func WithRoutes(have []*shoalv1.Route, texts []string) ([]*shoalv1.Route, error)
 			return have, err
 		}
 		if before, ok := given[r.Name()]; ok && before != r {
-			return have, fmt.Errorf("routes %s and %s have the same host and path: give one of them", before, r)
+			return have, fmt.Errorf("routes %s and %s have the same host and path: give one of them; its option app-root "+
+				"redirects only the path itself", before, r)
 		} else if ok {
 			continue
 		}

@@ -1,8 +1,11 @@
 package stack
 
 import (
+	"slices"
+
 	"github.com/compose-spec/compose-go/v2/types"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -45,4 +48,19 @@ func (f *File) allows(stack string, s types.ServiceConfig, key string) ([]string
 		out = append(out, a.String())
 	}
 	return out, nil
+}
+
+// keepScope lets a rule go on naming a service of the stack that has left the file, for as long as that exists. Its bare name
+// would mean another service.
+func keepScope(is *shoalv1.Service, out *spec.ServiceSpec, now cluster) {
+	stack := out.Labels[spec.LabelStack]
+	for _, lists := range [][2][]string{{out.AllowFrom, is.GetSpec().GetAllowFrom()}, {out.AllowTo, is.GetSpec().GetAllowTo()}} {
+		for i, text := range lists[0] {
+			a, err := spec.ParseAllow(text)
+			if a.Service = scoped(stack, a.Service, "", false); err == nil && now.services[a.Service] != nil &&
+				slices.Contains(lists[1], a.String()) && !slices.Contains(lists[1], text) {
+				lists[0][i] = a.String()
+			}
+		}
+	}
 }

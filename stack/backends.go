@@ -26,3 +26,9 @@ func parseBackends(words []string) (out []string, err error) {
 	}
 	return out, spec.ValidateBackends(words)
 }
+
+// parseBackendCheck returns a check in its one spelling.
+func parseBackendCheck(word string) (string, error) {
+	check, err := spec.ParseBackendCheck(word)
+	return check.String(), err
+}

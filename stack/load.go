@@ -31,6 +31,8 @@ type Options struct {
 	Env   map[string]string // variables of the user, which go before those of .env
 	// Raw leaves variables as they are written. The file can then be shown, and not deployed.
 	Raw bool
+	// Only, with Raw, selects the keys to read by their paths. Others may then be wrong or unsupported.
+	Only func(path []string) bool
 	// Lenient leaves keys and labels that are meant for Shoal and have no effect to [File.Mistakes].
 	Lenient bool
 }
@@ -75,7 +77,11 @@ func Load(ctx context.Context, o Options) (*File, error) {
 
 func load(ctx context.Context, o Options) (*File, error) {
 	keys := reader.Keys{Ignored: ignored, IgnoredBelow: ignoredBelow, Refused: refused}
-	s, err := reader.Read(ctx, reader.Options{Files: o.Files, Stdin: o.Stdin, Env: o.Env, Raw: o.Raw}, keys)
+	ro := reader.Options{Files: o.Files, Stdin: o.Stdin, Env: o.Env, Raw: o.Raw}
+	if o.Raw && o.Only != nil {
+		ro.Only, keys.Refused = o.Only, nil
+	}
+	s, err := reader.Read(ctx, ro, keys)
 	if err != nil {
 		return nil, err
 	}

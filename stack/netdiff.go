@@ -151,8 +151,12 @@ func networkDifferences(is *shoalv1.Network, want *shoalv1.CreateNetworkRequest)
 		differ("attachable", !is.Unattachable, true)
 	}
 	subnets := sorted(is.Subnets)
-	if want.Ipv6 { // the managers choose that subnet
-		differ("enable_ipv6", slices.ContainsFunc(subnets, isIPv6), true)
+	slaac := spec.Network{Options: is.Options}.SLAAC()
+	if _, given := want.Options[spec.OptSLAAC]; given || !want.Ipv6 {
+		differ("slaac", slaac, spec.Network{Options: want.Options}.SLAAC())
+	}
+	if want.Ipv6 { // the managers choose that subnet, or a LAN's router does
+		differ("enable_ipv6", slaac || slices.ContainsFunc(subnets, isIPv6), true)
 		subnets = slices.DeleteFunc(subnets, isIPv6)
 	}
 	if len(want.Subnets) > 0 {

@@ -76,6 +76,7 @@ type Service struct {
 	Canary *spec.CanaryRequest `json:"-"`
 
 	chosen []chosenAddress
+	macs   []chosenAddress
 }
 
 // located adds to an error which service it is about, and where that is.

@@ -574,6 +574,8 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 		v.Own(&out)
 	}
 	warnings = append(warnings, p.chooseAddresses(v, is, &out, now)...)
+	warnings = append(warnings, p.chooseMACs(v, is, &out, now)...)
+	keepScope(is, &out, now)
 	if auth != "" {
 		out.Task.RegistryAuth = auth
 	}
@@ -582,6 +584,9 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 	}
 	if p.level < docker.PostedLevel {
 		out.Docker = ""
+	}
+	if err := p.takeImagePort(ctx, &out); err != nil {
+		return out, nil, v.located(err)
 	}
 	if err := out.Validate(); err != nil {
 		return out, nil, v.located(err)

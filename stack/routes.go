@@ -1,13 +1,19 @@
 package stack
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
 	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/spec"
@@ -16,6 +22,9 @@ import (
 
 // routesKey is the key of a service that lists its routes, in the form of --route.
 const routesKey = "x-routes"
+
+// imagePort is the value of a route's key port that stands for the lowest TCP port of the image.
+const imagePort = "image"
 
 // setRoutes reads a service's routes, from its label and its key. The key's secrets get their names in the cluster.
 func setRoutes(in ownSource, out *spec.ServiceSpec) (err error) {
@@ -37,7 +46,11 @@ func setRoutes(in ownSource, out *spec.ServiceSpec) (err error) {
 		if err != nil {
 			return wrong(routesKey, "%w", err)
 		}
-		r, err := spec.ParseRoute(text)
+		parse := spec.ParseRoute
+		if keys, _ := item.(map[string]any); keys["port"] == imagePort {
+			parse = spec.ParseRouteName
+		}
+		r, err := parse(text)
 		if err == nil {
 			err = in.scopeSecrets(&r)
 		}
@@ -71,7 +84,7 @@ func routeText(item any) (string, error) {
 			case nested || v == nil || value == "":
 				return "", fmt.Errorf("route %s: option %s needs a text, a number, true or a list of texts: quote a header, "+
 					`like "X-Frame-Options: DENY"`, text, key)
-			case key == "route" || value == "false" && routeopt.Switch(key):
+			case key == "route" || key == "port" && value == imagePort || value == "false" && routeopt.Switch(key):
 			case value == "true":
 				text += "," + key
 			default:
@@ -96,6 +109,32 @@ func (in ownSource) scopeSecrets(r *spec.Route) error {
 		*name = scoped(in.stack, *name, secret.Name, bool(secret.External))
 	}
 	r.Options = o.String()
+	return nil
+}
+
+// takeImagePort gives the routes without a port that of the service's image.
+func (p *Plan) takeImagePort(ctx context.Context, out *spec.ServiceSpec) error {
+	var lowest uint16
+	for i, r := range out.Routes {
+		if r.Port != 0 || routing.Options(r).Redirects() {
+			continue
+		}
+		if ct := api.ServiceSpec(*out).GetTask().GetContainer(); lowest == 0 && ct.GetImage() != "" {
+			ct.RegistryAuth = out.Task.RegistryAuth
+			exposed, err := imagecheck.Exposed(ctx, p.c, p.node, ct)
+			if err != nil {
+				return fmt.Errorf("route %s takes its port from the image, which can't be read: %s", r.Name(), client.Message(err))
+			}
+			for _, text := range exposed {
+				if n, err := strconv.ParseUint(strings.TrimSuffix(text, "/tcp"), 10, 16); err == nil {
+					lowest = min(uint16(n), cmp.Or(lowest, uint16(n)))
+				}
+			}
+		}
+		if out.Routes[i].Port = lowest; lowest == 0 {
+			return fmt.Errorf("route %s takes its port from the image, which exposes none: give one, like %[1]s:8000", r.Name())
+		}
+	}
 	return nil
 }
 

@@ -96,7 +96,7 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 		c.Ulimits = append(c.Ulimits, &container.Ulimit{Name: name, Soft: soft, Hard: hard})
 	}
 	out.Own = func(to *spec.ServiceSpec) { _ = own.set(to) } // the last step has found no error
-	out.chosen = f.chosenAddresses(stack, s)
+	out.chosen, out.macs = f.chosenAddresses(stack, s), f.chosenMACs(stack, s)
 	out.Place = f.sources.Place("services", s.Name)
 	return out, nil
 }

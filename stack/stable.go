@@ -21,7 +21,7 @@ import (
 
 // parseStable reads the key stable-addresses.
 func parseStable(word string) (string, error) {
-	on, err := parseSingleWriter(word)
+	on, err := parseSwitch(word)
 	if on {
 		return spec.StableOn, err
 	}
@@ -57,7 +57,7 @@ func (c cluster) attachmentTo(s spec.ServiceSpec, network string) int {
 func (p *Plan) chooseAddresses(v Service, is *shoalv1.Service, out *spec.ServiceSpec, now cluster) (warnings []string) {
 	out.Networks = slices.Clone(out.Networks)
 	for i := range out.Networks {
-		out.Networks[i].ReplicaAddrs = nil
+		out.Networks[i].ReplicaAddrs, out.Networks[i].MAC = nil, ""
 	}
 	if len(v.chosen) == 0 {
 		return nil
@@ -86,20 +86,25 @@ func (p *Plan) withAddresses(v Service, is *shoalv1.Service, s spec.ServiceSpec,
 		}
 		s.Networks[i].ReplicaAddrs = append(s.Networks[i].ReplicaAddrs, addr)
 	}
+	return s, p.mayChoose(v, is, s, spec.LevelStableAddresses, choosesAddress)
+}
+
+// mayChoose says why a service can't have the addresses of a spec. chooses reports whether a spec has some of their kind.
+func (p *Plan) mayChoose(v Service, is *shoalv1.Service, s spec.ServiceSpec, level int, chooses func(*shoalv1.ServiceSpec) bool) error {
 	switch err := s.Validate(); {
 	case err != nil:
-		return s, err
+		return err
 	case v.Canary != nil:
-		return s, errors.New("the two versions of a canary can't share an address")
-	case p.level < spec.LevelStableAddresses:
-		return s, fmt.Errorf("a chosen address needs feature level %d on all nodes: upgrade Shoal on them", spec.LevelStableAddresses)
+		return errors.New("the two versions of a canary can't share an address")
+	case p.level < level:
+		return fmt.Errorf("a chosen address needs feature level %d on all nodes: upgrade Shoal on them", level)
 	case p.unchosen[s.Name] != nil:
-		return s, p.unchosen[s.Name]
-	case is != nil && s.StableAddresses != spec.StableOn && !choosesAddress(is.GetSpec()):
+		return p.unchosen[s.Name]
+	case is != nil && s.StableAddresses != spec.StableOn && !chooses(is.GetSpec()):
 		// Its file may be unchanged since a version that ignored the key.
-		return s, fmt.Errorf("it runs without a chosen address, and gets one only if you set %s.stable-addresses to true", shoalPath)
+		return fmt.Errorf("it runs without a chosen address, and gets one only if you set %s.stable-addresses to true", shoalPath)
 	}
-	return s, nil
+	return nil
 }
 
 func choosesAddress(s *shoalv1.ServiceSpec) bool {
@@ -113,7 +118,8 @@ var errReplan = errors.New("the managers refuse a chosen address")
 // isn't the reason, the next plan is refused too.
 func (p *Plan) giveUpAddresses(refused map[object]error) (found bool) {
 	for _, v := range p.order {
-		if err := refused[object{"service", v.name}]; err != nil && v.file != nil && choosesAddress(api.ServiceSpec(v.want)) {
+		if err := refused[object{"service", v.name}]; err != nil && v.file != nil &&
+			(choosesAddress(api.ServiceSpec(v.want)) || choosesMAC(api.ServiceSpec(v.want))) {
 			p.unchosen[v.name], found = err, true
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// parseSingleWriter reads the key single-writer. It takes the words that Compose takes for its own switches.
-func parseSingleWriter(word string) (bool, error) {
+// parseSwitch reads a key like single-writer. It takes the words that Compose takes for its own switches.
+func parseSwitch(word string) (bool, error) {
 	switch strings.ToLower(word) {
 	case "true", "yes", "y", "on":
 		return true, nil

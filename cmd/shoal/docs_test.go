@@ -100,7 +100,7 @@ var (
 	heading  = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	fence    = regexp.MustCompile(`^\s*` + "```")
 	makeGoal = regexp.MustCompile(`(?:^|[\s(&;])make (?:-s )?([a-z][a-z0-9-]*)`)
-	wholeArg = regexp.MustCompile(`^--[a-z][a-z-]+`)
+	wholeArg = regexp.MustCompile(`^--[a-z][a-z0-9-]+`)
 	goName   = regexp.MustCompile(`(\.[A-Z]\w*)+$`) // after the path of a package
 )
 

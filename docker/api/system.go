@@ -3,11 +3,9 @@ package api
 import (
 	"cmp"
 	"context"
-	"net"
 	"net/http"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/base/sleep"
@@ -200,14 +199,14 @@ func (s *Server) systemInfo(w http.ResponseWriter, r *http.Request) error {
 			for _, n := range nodes {
 				if n.Role == spec.RoleManager {
 					out.Swarm.Managers++
-					out.Swarm.RemoteManagers = append(out.Swarm.RemoteManagers, swarm.Peer{NodeID: n.Id, Addr: hostPort(n)})
+					out.Swarm.RemoteManagers = append(out.Swarm.RemoteManagers, swarm.Peer{NodeID: n.Id, Addr: api.OuterAddr(n)})
 				}
 			}
 		}
 	}
 	if out.Swarm.RemoteManagers == nil {
 		for _, n := range m.GetManagers() {
-			out.Swarm.RemoteManagers = append(out.Swarm.RemoteManagers, swarm.Peer{NodeID: n.Id, Addr: hostPort(n)})
+			out.Swarm.RemoteManagers = append(out.Swarm.RemoteManagers, swarm.Peer{NodeID: n.Id, Addr: api.OuterAddr(n)})
 		}
 	}
 	return ok(w, out)
@@ -215,7 +214,3 @@ func (s *Server) systemInfo(w http.ResponseWriter, r *http.Request) error {
 
 // networkDrivers are those that every node knows.
 var networkDrivers = []string{"bridge", "host", "ipvlan", "macvlan", "none", "overlay"}
-
-func hostPort(n *shoalv1.NodeInfo) string {
-	return net.JoinHostPort(n.Addr, strconv.Itoa(int(n.ControlPort)))
-}

@@ -37,8 +37,9 @@ type expansion struct {
 	layer
 	raw      bool
 	budget   budget
-	unset    map[string]bool // variables without a value and without a default
-	fromFile map[string]bool // variables that .env gave their values
+	selects  func(path []string) bool // see Options.Only
+	unset    map[string]bool          // variables without a value and without a default
+	fromFile map[string]bool          // variables that .env gave their values
 	warnings []string
 	noted    map[*yaml.Node]string // see source.surprises
 }
@@ -87,7 +88,7 @@ func (r *reader) layers(s *source, vars *variables) ([]*layer, error) {
 func names(set map[string]bool) string { return strings.Join(slices.Sorted(maps.Keys(set)), ", ") }
 
 func (r *reader) expand(l layer, doc *yaml.Node) (*expansion, error) {
-	e := &expansion{layer: l, raw: r.raw, budget: r.budget, unset: map[string]bool{}, fromFile: map[string]bool{},
+	e := &expansion{layer: l, raw: r.raw, selects: r.selects, budget: r.budget, unset: map[string]bool{}, fromFile: map[string]bool{},
 		noted: map[*yaml.Node]string{}}
 	v, err := e.value(doc, nil)
 	e.model, _ = v.(map[string]any)
@@ -154,6 +155,9 @@ func (e *expansion) fields(n *yaml.Node, path []string) (map[string]any, error) 
 			return nil, e.errorf(f.key, "%w", err)
 		}
 		below, tag := append(path, f.key.Value), resolved(f.value).Tag
+		if e.selects != nil && !e.selects(below) {
+			continue
+		}
 		if tag == tagReset || tag == tagOverride {
 			e.cleared = append(e.cleared, slices.Clone(below))
 		}

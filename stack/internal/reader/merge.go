@@ -111,7 +111,11 @@ func (r *reader) mergeService(name string, layers []*layer) (map[string]any, err
 				file[key] = v
 			}
 		}
-		for _, path := range deployExtras {
+		paths := slices.Clone(deployExtras)
+		for network := range mapAt(file, "networks") { // it drops their mac_address, too
+			paths = append(paths, []string{"networks", network, "mac_address"})
+		}
+		for _, path := range paths {
 			if v := Get(file, path...); v != nil {
 				mergeExtra(extras, v, path...)
 			}

@@ -24,8 +24,9 @@ import (
 type Options struct {
 	Files []string // paths; "-" is Stdin
 	Stdin io.Reader
-	Env   map[string]string // the shell's variables
-	Raw   bool              // leave variables as they are written
+	Env   map[string]string        // the shell's variables
+	Raw   bool                     // leave variables as they are written
+	Only  func(path []string) bool // selects the keys; nil: all
 }
 
 // Stack is what stack files say together.
@@ -43,11 +44,12 @@ type Stack struct {
 
 // reader has the state of one call of Read.
 type reader struct {
-	ctx  context.Context
-	raw  bool
-	keys Keys
-	dir  string     // of the first file; relative paths in all named files start here
-	vars *variables // of the named files
+	ctx     context.Context
+	raw     bool
+	selects func(path []string) bool
+	keys    Keys
+	dir     string     // of the first file; relative paths in all named files start here
+	vars    *variables // of the named files
 
 	budget    budget
 	opened    int // files that are included or extended
@@ -64,7 +66,7 @@ func Read(ctx context.Context, o Options, keys Keys) (*Stack, error) {
 	if len(o.Files) == 0 {
 		return nil, errors.New("no stack file: name one with -c, or - for standard input")
 	}
-	r := &reader{ctx: ctx, raw: o.Raw, keys: keys, bases: map[extendedKey]*layer{}, unset: map[string]bool{},
+	r := &reader{ctx: ctx, raw: o.Raw, selects: o.Only, keys: keys, bases: map[extendedKey]*layer{}, unset: map[string]bool{},
 		warned: map[string]bool{}}
 	layers, err := r.loadNamed(o)
 	// A key of an old format fails validation too, but its refusal says what to use instead.

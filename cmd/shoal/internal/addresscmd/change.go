@@ -24,7 +24,7 @@ import (
 type settings struct {
 	announce, device    string
 	constraints, labels []string
-	failover            time.Duration
+	failover, timeout   time.Duration
 	detach              bool
 }
 
@@ -37,6 +37,8 @@ func (s *settings) declare(cmd *cobra.Command, announce, suffix string) {
 		"subnet has the address)")
 	f.DurationVar(&s.failover, "failover-after", 0, "how long the holder may be silent until another node takes the "+
 		"address, up to 10s; for machines that pause (default: about 0.5s)")
+	f.DurationVar(&s.timeout, "command-timeout", 0, "how long the program of --announce command may take to move the address, "+
+		"up to 30m (default 20s)")
 	f.StringArrayVar(&s.constraints, "constraint"+suffix, nil, "let only such nodes hold it, like "+
 		"node.labels.edge==yes (repeatable)")
 	f.StringArrayVar(&s.labels, "label"+suffix, nil, "set a label, KEY=VALUE (repeatable)")
@@ -55,6 +57,11 @@ func (s *settings) apply(cmd *cobra.Command, a *shoalv1.Address) error {
 	}
 	if cmd.Flags().Changed("failover-after") {
 		a.FailoverAfterMs = s.failover.Milliseconds()
+	}
+	if cmd.Flags().Changed("command-timeout") {
+		a.CommandTimeoutMs = s.timeout.Milliseconds()
+	} else if a.GetAnnounce() != spec.AnnounceCommand {
+		a.CommandTimeoutMs = 0
 	}
 	labels, err := keyvalue.Labels(s.labels)
 	if err != nil {

@@ -3,15 +3,14 @@ package clustercmd
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
@@ -48,6 +47,7 @@ type infoJSON struct {
 	WaitingFor        []string `json:"waiting_for"`
 	Encryption        string   `json:"encryption"`
 	Mesh              string   `json:"mesh,omitempty"`
+	PlainTCP          string   `json:"plain_tcp,omitempty"`
 }
 
 // fastPathLine says whether established connections pass by the rules, and why.
@@ -79,7 +79,7 @@ func infoCmd(c *cli.Env) *cobra.Command {
 				Role: m.Node.GetRole(), Addr: m.Node.GetAddr(), DataPath: m.DataPath, DataPathReason: m.DataPathReason, FastPath: m.FastPath, FastPathReason: m.FastPathReason, DataDir: m.DataDir, ControlGroups: m.Limits, Leader: m.Leader, Locked: m.Locked, Problems: m.Problems,
 				CertificateRole: m.CertificateRole, CertificateFromMs: m.CertificateFromMs, CertificateEndMs: m.CertificateEndMs, CA: m.Ca, Roots: m.Roots,
 				Level: m.Level, ClusterLevel: m.ClusterLevel, WaitingFor: append([]string{}, m.Waiting...), Encryption: m.Encryption,
-				Mesh: m.GetMesh()}
+				Mesh: m.GetMesh(), PlainTCP: m.GetPlainTcp()}
 			if format, _ := cmd.Flags().GetString("format"); format != "" {
 				return output.Formatted(c, cmd, format, []infoJSON{v}, func(int) (docker.Object, error) { return dockerInfo(cmd.Context(), c, m, format) })
 			}
@@ -92,6 +92,9 @@ func infoCmd(c *cli.Env) *cobra.Command {
 			}
 			rows := [][]string{{"Node:", m.Node.GetName()}, {"Node ID:", m.Node.GetId()}, {"Cluster:", cluster}, {"Role:", m.Node.GetRole()}, {"Address:", m.Node.GetAddr()},
 				{"Data path:", m.DataPath + " (" + m.DataPathReason + ")"}, {"Fast path:", fastPathLine(m)}, {"Containers:", containersLine(m)}, {"Control groups:", m.Limits}, {"Data directory:", m.DataDir}, {"Agent version:", m.Version}, {"Feature level:", levelLine(m)}}
+			if m.GetPlainTcp() != "" {
+				rows = append(rows, []string{"Plain TCP:", m.GetPlainTcp()})
+			}
 			if m.GetMesh() != "" {
 				rows = append(rows, []string{"Mesh:", m.GetMesh()})
 			}
@@ -157,7 +160,7 @@ func dockerInfo(ctx context.Context, c *cli.Env, m *shoalv1.InfoResponse, format
 		var managers []docker.Object
 		for _, n := range nodes {
 			if n.Role == spec.RoleManager {
-				managers = append(managers, docker.Object{"NodeID": n.Id, "Addr": net.JoinHostPort(n.Addr, strconv.Itoa(int(n.ControlPort)))})
+				managers = append(managers, docker.Object{"NodeID": n.Id, "Addr": api.OuterAddr(n)})
 			}
 		}
 		swarm["Nodes"], swarm["Managers"], swarm["RemoteManagers"] = len(nodes), len(managers), managers

@@ -133,6 +133,9 @@ no token. It is only needed if all nodes have got other addresses at once.`,
 				return nil
 			}
 			fmt.Fprintf(c.Out, "This node (%s) joined cluster %s as a %s.\n", resp.Msg.Node.Name, resp.Msg.Cluster, resp.Msg.Node.Role)
+			for _, text := range resp.Msg.GetWarnings() {
+				fmt.Fprintln(c.Err, "warning:", text)
+			}
 			if note := resp.Msg.Node.Message; note != "" {
 				fmt.Fprintf(c.Out, "As a manager, %s.\n", note)
 			}

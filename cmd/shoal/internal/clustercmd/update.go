@@ -26,7 +26,7 @@ func clusterCmd(c *cli.Env) *cobra.Command {
 }
 
 func updateCmd(c *cli.Env) *cobra.Command {
-	var autolock, mesh, encrypt, detach bool
+	var autolock, mesh, isolation, encrypt, plainTCP, detach bool
 	var wait time.Duration
 	var history int64
 	var interval uint64
@@ -42,21 +42,29 @@ that way, --encrypt=false cancels the change.
 With --mesh the nodes move into the mesh one after the other, and the command waits for the
 last. Each first checks that it reaches all others there. Tasks continue.`,
 		Example: "  shoal cluster update --autolock\n  shoal cluster update --autolock=false\n" +
-			"  shoal cluster update --encrypt\n  shoal cluster update --mesh\n  shoal cluster update --task-history-limit 2",
+			"  shoal cluster update --encrypt\n  shoal cluster update --mesh\n  shoal cluster update --plain-tcp\n" +
+			"  shoal cluster update --task-history-limit 2",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, changed := cmd.Context(), cmd.Flags().Changed
+			settings := changed("task-history-limit") || changed("snapshot-interval") || changed("plain-tcp") || changed("mesh-isolation")
 			switch {
 			case changed("mesh") && !mesh:
 				return cli.UsageError(cmd, errMeshStays)
 			case mesh && !changed("encrypt") && (changed("detach") || changed("timeout")):
 				return cli.UsageError(cmd, errors.New("--detach and --timeout are for --encrypt: leave them out"))
-			case !mesh && !changed("autolock") && !changed("encrypt") && !changed("task-history-limit") && !changed("snapshot-interval"):
+			case !mesh && !changed("autolock") && !changed("encrypt") && !settings:
 				return cli.UsageError(cmd, cli.ErrNoChange)
 			case wait <= 0:
 				return cli.UsageError(cmd, fmt.Errorf("--timeout %s: use a positive duration, or --detach", wait))
 			case changed("snapshot-interval") && interval == 0:
 				return cli.UsageError(cmd, errors.New("--snapshot-interval 0: use 1 or more"))
-			case changed("task-history-limit") || changed("snapshot-interval"):
+			}
+			if mesh {
+				if err := enableMesh(ctx, c); err != nil {
+					return err
+				}
+			}
+			if settings {
 				now, err := c.Control().ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
 				if err != nil {
 					return err
@@ -68,12 +76,13 @@ last. Each first checks that it reaches all others there. Tasks continue.`,
 				if changed("snapshot-interval") {
 					req.Settings.SnapshotEntries = interval
 				}
-				if _, err := c.Control().UpdateCluster(ctx, connect.NewRequest(req)); err != nil {
-					return err
+				if changed("plain-tcp") {
+					req.PlainTcp = &plainTCP
 				}
-			}
-			if mesh {
-				if err := enableMesh(ctx, c); err != nil {
+				if changed("mesh-isolation") {
+					req.MeshIsolation = &isolation
+				}
+				if _, err := c.Control().UpdateCluster(ctx, connect.NewRequest(req)); err != nil {
 					return err
 				}
 			}
@@ -91,7 +100,9 @@ last. Each first checks that it reaches all others there. Tasks continue.`,
 	f := cmd.Flags()
 	f.BoolVar(&autolock, "autolock", false, "encrypt the managers' state on disk; after a restart they need 'shoal unlock'")
 	f.BoolVar(&mesh, "mesh", false, "connect the nodes through WireGuard, so that they can be behind NATs; it can't be turned off again")
+	f.BoolVar(&isolation, "mesh-isolation", false, "let tasks reach only published ports at other nodes' addresses in the mesh; on in a new mesh")
 	f.BoolVar(&encrypt, "encrypt", false, "encrypt the traffic of all overlay networks between nodes")
+	f.BoolVar(&plainTCP, "plain-tcp", false, "let busy TCP connections leave VXLAN where cards don't offload it; on in new clusters")
 	f.BoolVarP(&detach, "detach", "d", false, "with --encrypt: return immediately instead of waiting for the nodes")
 	f.DurationVar(&wait, "timeout", client.EncryptWait, "with --encrypt: how long to wait")
 	f.Int64Var(&history, "task-history-limit", 5, "ended tasks that are kept of each replica; negative: all")

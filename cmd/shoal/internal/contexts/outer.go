@@ -51,6 +51,9 @@ const followerWait = 3 * time.Second
 // ForDocker gives the docker command a context that follows this one. It fails if that couldn't connect through a NAT.
 func (c *Context) ForDocker(ctx context.Context, warn io.Writer) error {
 	if c.Docker = true; len(c.outerAddrs()) == 0 {
+		if _, refused := errors.AsType[*tls.CertificateVerificationError](c.dialFirst(ctx, warn)); refused {
+			fmt.Fprintf(warn, "warning: the docker command will refuse %s, which is no manager: %s\n", c.Endpoints()[0], needsManager)
+		}
 		return c.Save()
 	}
 	id, err := c.identity()
@@ -74,9 +77,22 @@ func (c *Context) ForDocker(ctx context.Context, warn io.Writer) error {
 		}
 		if time.Now().After(end) || !sleep.For(ctx, followerWait/30) {
 			return fmt.Errorf("the docker command would refuse the manager at %s, whose certificate lacks that address: upgrade "+
-				"all managers to feature level %d, or add the context with a host name for --addr", wrong.Host, spec.LevelTeams)
+				"all managers to feature level %d, or add the context with a host name for --addr. If that is a worker: %s",
+				wrong.Host, spec.LevelTeams, needsManager)
 		}
 	}
+}
+
+const needsManager = "a relay passes on only Shoal's own commands, so add the context with a manager's address for --addr, or with ssh"
+
+// dialFirst is dialAsDocker for a context that needs no further addresses. It waits only a moment.
+func (c *Context) dialFirst(ctx context.Context, warn io.Writer) error {
+	if len(c.SSH) > 0 || len(c.Endpoints()) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return c.dialAsDocker(ctx, warn)
 }
 
 // dialAsDocker checks the certificate of the first endpoint as the docker command does.

@@ -27,6 +27,9 @@ func WarnOfVolumes(ctx context.Context, c *cli.Env, svc *shoalv1.Service) {
 		}
 		return
 	}
+	if s.Spec.AutoRebalance && slices.ContainsFunc(uses, func(u spec.VolumeUse) bool { return u.Own }) {
+		fmt.Fprintf(c.Err, "warning: --auto-rebalance has no effect on service %s, because each replica stays with its volume\n", name)
+	}
 	known, err := c.API().Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
 	if err != nil {
 		return // the service exists all the same, and doctor says the rest

@@ -55,7 +55,6 @@ var RunFlags = map[string]string{
 	"ip6":                   "addresses of that family are given by the network: '--ip' takes one of either",
 	"kernel-memory":         "use '--memory'",
 	"link-local-ip":         "a task has the addresses of its networks only",
-	"mac-address":           "networks are routed: no other task sees a hardware address",
 	"memory-swappiness":     "use '--memory-swap'",
 	"oom-kill-disable":      "a task that is out of memory is ended; '--oom-score-adj' says who is first",
 	"runtime":               "containers are run by runc",
@@ -80,9 +79,7 @@ func ForFlag(cmd *cobra.Command, err error) string {
 	case "svc create", "svc update":
 		tables = append(tables, ServiceFlags)
 	default:
-		return map[string]string{
-			"net create --ipv6": "a network has IPv6 with a subnet of it: '--subnet fd00:1::/64'",
-		}[path+" --"+name]
+		return ""
 	}
 	for _, t := range tables {
 		if s := t[name]; s != "" {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -30,6 +31,7 @@ func netCreate(c *cli.Env) *cobra.Command {
 		Example: `  shoal net create app
   shoal net create --subnet 10.9.0.0/24 --gateway 10.9.0.254 app
   shoal net create --subnet 10.9.0.0/24 --subnet 10.10.0.0/24 --ip-range 10.9.0.128/25 app
+  shoal net create --ipv6 dual
   shoal net create --opt encrypted secure
   shoal net create --opt multicast discovery
   shoal net create --internal --label tier=data backend
@@ -38,13 +40,14 @@ func netCreate(c *cli.Env) *cobra.Command {
   shoal net create --driver macvlan --opt parent=eth0 --subnet 192.0.2.0/24 --ip-range 192.0.2.192/27 lan`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Name, req.Unattachable = args[0], !attachable
+			opts = append(bothVersions(req), opts...)
 			var err error
 			if req.Labels, err = keyvalue.Labels(lbls); err != nil {
 				return cli.UsageError(cmd, err)
 			}
 			for _, o := range opts {
 				k, v, ok := strings.Cut(o, "=")
-				if !ok && k != spec.OptEncrypted && k != spec.OptMulticast {
+				if !ok && k != spec.OptEncrypted && k != spec.OptMulticast && k != spec.OptSLAAC {
 					return cli.UsageError(cmd, fmt.Errorf("option %q: want key=value, like mtu=1400", o))
 				}
 				if req.Options == nil {
@@ -76,6 +79,9 @@ func netCreate(c *cli.Env) *cobra.Command {
 				return err
 			}
 			fmt.Fprintln(c.Out, made.Id)
+			for _, text := range made.GetWarnings() {
+				fmt.Fprintln(c.Err, "warning:", text)
+			}
 			return nil
 		},
 	}
@@ -89,15 +95,26 @@ func netCreate(c *cli.Env) *cobra.Command {
 	f.StringSliceVar(&req.Subnets, "subnet", nil, "subnet in CIDR format, like 10.9.0.0/24 (default: the next free one of the address pool; repeatable)")
 	f.StringSliceVar(&req.Gateways, "gateway", nil, "gateway address, one per subnet (default: the subnet's first address)")
 	f.StringSliceVar(&req.IpRanges, "ip-range", nil, "allocate addresses from a sub-range of the subnet")
+	f.BoolVar(&req.Ipv6, "ipv6", false, "add IPv6 to IPv4: a private subnet, or on the LAN the addresses from its router, unless --subnet has one")
 	f.BoolVar(&req.Internal, "internal", false, "restrict external access to the network")
 	f.StringVar(&req.Policy, "policy", spec.PolicyAllow, "connections that no service's rules mention: allow, or deny (see --allow-from of 'svc create')")
 	_ = cmd.RegisterFlagCompletionFunc("policy", cobra.FixedCompletions([]string{spec.PolicyAllow, spec.PolicyDeny}, cobra.ShellCompDirectiveNoFileComp))
-	f.StringArrayVarP(&opts, "opt", "o", nil, "driver option: encrypted (encrypt the traffic between nodes), multicast (carry multicast and broadcast), multicast-rate=PACKETS (that each task may send in a second; default: 10000), mtu=BYTES (default: the underlay's MTU minus the VXLAN overhead), icc=false (tasks can't reach each other), or parent=DEVICE (of macvlan and ipvlan; default: the device in the subnet)")
+	f.StringArrayVarP(&opts, "opt", "o", nil, "driver option: encrypted (encrypt the traffic between nodes), multicast (carry multicast and broadcast), multicast-rate=PACKETS (that each task may send in a second; default: 10000), mtu=BYTES (default: the underlay's MTU minus the VXLAN overhead), icc=false (tasks can't reach each other), parent=DEVICE (of macvlan and ipvlan; default: the device in the subnet), or slaac (on the LAN: IPv6 from its router, beside any --subnet)")
 	f.StringArrayVar(&lbls, "label", nil, "set a label, KEY=VALUE (repeatable)")
 	f.BoolVar(&attachable, "attachable", true, "let workers attach containers of Docker, podman and nerdctl; with --attachable=false only managers can")
 	_ = cmd.RegisterFlagCompletionFunc("driver", cobra.FixedCompletions(drivers, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("node", c.Complete(c.NodeNames))
 	return cmd
+}
+
+// bothVersions completes a request with --ipv6. It returns the options that a config-only network needs for that.
+func bothVersions(req *shoalv1.CreateNetworkRequest) (opts []string) {
+	sixes := len(slices.DeleteFunc(slices.Clone(req.GetSubnets()), func(s string) bool { return !strings.Contains(s, ":") }))
+	if req.GetIpv6() && req.GetConfigOnly() && sixes == 0 {
+		return []string{spec.OptSLAAC + "=true"}
+	}
+	req.Ipv4 = req.GetIpv6() && !req.GetConfigOnly() && sixes > 0 && sixes == len(req.GetSubnets())
+	return nil
 }
 
 // drivers are those of the networks that users create.

@@ -21,6 +21,7 @@ func nodeUpdate(c *cli.Env) *cobra.Command {
 	var name, role, availability string
 	var add, rm []string
 	var detach, quiet bool
+	var replaceAfter time.Duration
 	cmd := &cobra.Command{Use: "update NODE", Short: "Change a node's name, role, availability or labels", Args: cli.Exactly(1),
 		Long: `Update changes a node. A drain moves the node's replicas to other nodes. A replica that
 has a volume of its own takes it along, and the command waits for that. It fails if such a
@@ -29,6 +30,7 @@ many others of its service are down (--update-parallelism).`,
 		Example: `  shoal node update --availability drain node2     # move its replicas to other nodes
   shoal node update --role manager node3
   shoal node update --label-add disk=ssd node1
+  shoal node update --replace-after 5m home        # wait for a router that reboots
   shoal node update --name web-1 node1`,
 		ValidArgsFunction: c.Complete(c.NodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -41,6 +43,12 @@ many others of its service are down (--update-parallelism).`,
 			}
 			if cmd.Flags().Changed("availability") {
 				req.Availability = &availability
+			}
+			if cmd.Flags().Changed("replace-after") {
+				if replaceAfter < 0 || replaceAfter > spec.MaxReplaceAfter {
+					return cli.UsageError(cmd, fmt.Errorf("--replace-after %s: use 0s to %s", replaceAfter, spec.MaxReplaceAfter))
+				}
+				req.ReplaceAfterMs = new(replaceAfter.Milliseconds())
 			}
 			var err error
 			if req.SetLabels, err = keyvalue.Labels(add); err != nil {
@@ -84,6 +92,7 @@ many others of its service are down (--update-parallelism).`,
 	f.StringVar(&name, "name", "", "rename the node in the cluster")
 	f.StringVar(&role, "role", "", "role of the node: manager or worker")
 	f.StringVar(&availability, "availability", "", "availability of the node: active, pause (no new tasks) or drain (move all tasks away)")
+	f.DurationVar(&replaceAfter, "replace-after", 0, "how long the node may be down before its replicas start on other nodes, like 5m (0: at once)")
 	f.StringSliceVar(&add, "label-add", nil, "add or update a label, KEY=VALUE (repeatable)")
 	f.StringSliceVar(&rm, "label-rm", nil, "remove a label by its key (repeatable)")
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions([]string{spec.RoleManager, spec.RoleWorker}, cobra.ShellCompDirectiveNoFileComp))

@@ -183,11 +183,17 @@ func showSettings(c *cli.Env, s *shoalv1.ShowProxyResponse) error {
 		DNSSecret     string   `json:"dns_secret,omitempty"`
 		DNSServer     string   `json:"dns_server,omitempty"`
 		Challenge     string   `json:"challenge,omitempty"`
+		DNSResolver   string   `json:"dns_resolver,omitempty"`
+		DNSWait       string   `json:"dns_wait,omitempty"`
 	}{
 		append([]string{}, s.Proxy.GetConstraints()...), append([]string{}, s.Nodes...), s.Proxy.GetAccessLog(),
 		cmp.Or(s.Issuer.GetDirectory(), s.DefaultDirectory), s.Issuer.GetRoots(), s.Issuer.GetEmail(),
 		s.Proxy.GetTrusted(), s.Proxy.GetProxyProtocol(), s.Issuer.GetEabKeyId(), s.Issuer.GetEabSecret(),
 		s.Issuer.GetDnsProvider(), s.Issuer.GetDnsSecret(), s.Issuer.GetDnsServer(), s.Issuer.GetChallenge(),
+		s.Issuer.GetDnsResolver(), "",
+	}
+	if wait := api.ToIssuer(s.Issuer).DNSWait; wait > 0 {
+		out.DNSWait = wait.String()
 	}
 	if c.Output == "json" {
 		return c.JSON(out)
@@ -209,6 +215,7 @@ func showSettings(c *cli.Env, s *shoalv1.ShowProxyResponse) error {
 	c.Table(append(rows, slices.DeleteFunc([][]string{
 		{"Account's key ID:", out.EABKeyID}, {"Account's secret:", out.EABSecret},
 		{"DNS provider:", out.DNSProvider}, {"DNS secret:", out.DNSSecret}, {"DNS server:", out.DNSServer},
+		{"DNS resolver:", out.DNSResolver}, {"DNS wait:", out.DNSWait},
 		{"Challenge:", out.Challenge}, {"Trusted proxies:", strings.Join(out.Trusted, " ")},
 		{"PROXY protocol:", map[bool]string{true: "on"}[out.ProxyProtocol]},
 	}, func(row []string) bool { return row[1] == "" })...))

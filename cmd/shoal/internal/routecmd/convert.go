@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
@@ -26,8 +28,10 @@ func convert(c *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "convert -c FILE", Short: "Print the routes that equal a stack file's Traefik labels", Args: cli.Exactly(0),
 		Long: `Convert prints a stack file with routes, to deploy together with the original one. It names
-each label that it can't express, and then exits with status 1. It leaves out a route that
-would lack a protection of the labels. It needs no cluster.
+each label and setting that it can't express, and then exits with status 1. It leaves out a
+route that would be more open than Traefik. It needs no cluster.
+
+It also reads Traefik's own service if the files have it, and the files that this mounts.
 
 Variables are filled in as for a deploy. Those that are unset stay variables.`,
 		Example: `  shoal route convert -c shop.yml > routes.yml
@@ -38,6 +42,7 @@ Variables are filled in as for a deploy. Those that are unset stay variables.`,
 			if err != nil {
 				return err
 			}
+			in.Entrypoints = map[string]bool{}
 			for _, text := range entrypoints {
 				name, kind, _ := strings.Cut(strings.ToLower(text), "=")
 				if in.Entrypoints[name] = kind == "https"; kind != "https" && kind != "http" {
@@ -51,40 +56,77 @@ Variables are filled in as for a deploy. Those that are unset stay variables.`,
 	f.StringSliceVarP(&files, "compose-file", "c", nil,
 		"path to a stack file, or - for standard input (repeatable; later files override earlier ones)")
 	f.StringSliceVar(&shared, "with", nil,
-		"another stack file, or a YAML file of Traefik, that defines middlewares or TLS options (repeatable)")
+		"another stack file, or a YAML or TOML file of Traefik, with its own settings, middlewares or TLS options (repeatable)")
 	f.StringSliceVar(&entrypoints, "entrypoint", nil,
 		"NAME=http or NAME=https, for an entrypoint of port 80 or 443 with an unusual name (repeatable)")
 	return cmd
 }
 
-func readLabels(ctx context.Context, c *cli.Env, files, shared []string) (in traefik.Input, _ *traefik.Variables, _ error) {
+func readLabels(ctx context.Context, c *cli.Env, files, shared []string) (in traefik.Input, vars *traefik.Variables, err error) {
 	logrus.SetOutput(io.Discard) // the library's own warnings
-	f, err := stack.Load(ctx, stack.Options{Files: files, Stdin: c.In, Raw: true})
-	if err != nil {
+	addStack := func(files []string, foreign bool) error {
+		f, err := stack.Load(ctx, stack.Options{Files: files, Stdin: c.In, Raw: true, Only: traefik.Needs})
+		if err != nil {
+			return err
+		}
+		dir := filepath.Dir(files[0])
+		if vars == nil {
+			vars, err = variables(filepath.Join(dir, ".env"))
+		}
+		text, unwritten := f.Config()
+		if err := cmp.Or(err, unwritten); err != nil {
+			return err
+		}
+		return in.AddStack(text, dir, vars, foreign)
+	}
+	if err := addStack(files, false); err != nil {
 		return in, nil, err
 	}
-	vars, err := variables(filepath.Join(filepath.Dir(files[0]), ".env"))
-	text, unwritten := f.Config()
-	if err := cmp.Or(err, unwritten); err != nil {
-		return in, nil, err
-	}
-	if in, err = traefik.ReadStack(text, vars); err != nil {
-		return in, nil, err
-	}
-	in.Shared, in.Entrypoints = map[string]string{}, map[string]bool{}
 	for _, path := range shared {
-		text, err := readText(path)
-		if err == nil {
-			err = traefik.ReadShared([]byte(text), vars, in.Shared)
+		texts, err := readConfigs(path)
+		for _, name := range slices.Sorted(maps.Keys(texts)) {
+			isStack, failed := in.AddFile(name, texts[name])
+			if isStack {
+				failed = addStack([]string{name}, true)
+			}
+			err = cmp.Or(err, failed)
 		}
 		if err != nil {
 			return in, nil, fmt.Errorf("--with %s: %w", path, err)
 		}
 	}
+	in.ReadProxy(readConfigs)
 	return in, vars, nil
 }
 
-const maxShared = 4 << 20 // bytes of a file of --with
+// Limits of Traefik's files.
+const (
+	maxShared = 4 << 20 // bytes of one
+	maxListed = 10000   // entries below a directory
+)
+
+// readConfigs is a traefik.ReadFunc.
+func readConfigs(root string) (map[string]string, error) {
+	texts, listed := map[string]string{}, 0
+	info, err := os.Stat(root)
+	if err == nil && !info.IsDir() {
+		texts[root], err = readText(root)
+		return texts, err
+	}
+	if err != nil {
+		return nil, err
+	}
+	err = fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
+		if listed++; listed > maxListed {
+			return fmt.Errorf("%s has more than %d files, which is the limit", root, maxListed)
+		}
+		if path := filepath.Join(root, name); err == nil && !d.IsDir() && traefik.IsConfig(name) {
+			texts[path], err = readText(path)
+		}
+		return err
+	})
+	return texts, err
+}
 
 func readText(path string) (string, error) {
 	data, err := readUpTo(path, maxShared+1)

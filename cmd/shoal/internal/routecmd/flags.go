@@ -63,8 +63,9 @@ func challengeFields(i *spec.Issuer) []textFlag {
 		{"eab-secret", "secret with the MAC key of that binding", &i.EABSecret},
 		{"dns-provider", "what sets the records of DNS challenges: rfc2136, cloudflare, command or none", &i.DNSProvider},
 		{"dns-secret", "secret with the provider's credentials: a TSIG key, an API token, or the command's input", &i.DNSSecret},
-		{"dns-server", "name server, HOST[:PORT], to ask for zones and to send the updates of rfc2136 to " +
-			"(default: the leader's resolver)", &i.DNSServer},
+		{"dns-server", "name server, HOST[:PORT], that takes the updates of rfc2136", &i.DNSServer},
+		{"dns-resolver", "resolver, HOST[:PORT], to ask for aliases, zones and name servers (default: that of --dns-server, " +
+			"and then the leader's)", &i.DNSResolver},
 		{"challenge", "how the CA validates hosts that aren't wildcards: http or dns (default http)", &i.Challenge},
 	}
 }
@@ -73,6 +74,8 @@ func (f *challengeFlags) declare(set *pflag.FlagSet) {
 	for _, flag := range challengeFields(&f.given) {
 		set.StringVar(flag.field, flag.name, "", flag.help)
 	}
+	set.DurationVar(&f.given.DNSWait, "dns-wait", 0, "wait this long for a challenge's record, instead of asking the zone's name "+
+		"servers for it; up to 1h")
 }
 
 func (f *challengeFlags) apply(set *pflag.FlagSet, i *spec.Issuer) {
@@ -87,7 +90,10 @@ func (f *challengeFlags) apply(set *pflag.FlagSet, i *spec.Issuer) {
 		i.DNSSecret, i.DNSServer = "", "" // they were those of another provider
 	}
 	if set.Changed("dns-provider") && f.given.DNSProvider == "" {
-		i.Challenge = ""
+		i.Challenge, i.DNSResolver, i.DNSWait = "", "", 0
+	}
+	if set.Changed("dns-wait") {
+		i.DNSWait = f.given.DNSWait
 	}
 	if set.Changed("eab-kid") && f.given.EABKeyID == "" {
 		i.EABSecret = ""

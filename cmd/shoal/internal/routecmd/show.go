@@ -35,6 +35,7 @@ type certificateJSON struct {
 	State     string    `json:"state"`
 	Issuer    string    `json:"issuer,omitempty"`
 	Secret    string    `json:"secret,omitempty"`
+	Wildcard  string    `json:"wildcard,omitempty"`
 	IssuedBy  string    `json:"issued_by,omitempty"`
 	Serial    string    `json:"serial,omitempty"`
 	NotBefore time.Time `json:"not_before,omitzero"`
@@ -53,7 +54,7 @@ func toJSON(info *shoalv1.RouteInfo) routeJSON {
 	}
 	if c := info.Certificate; c != nil {
 		out.Certificate = &certificateJSON{
-			State: c.State, Issuer: c.Issuer, Secret: c.Secret, IssuedBy: c.IssuedBy, Serial: c.Serial,
+			State: c.State, Issuer: c.Issuer, Secret: c.Secret, Wildcard: c.Wildcard, IssuedBy: c.IssuedBy, Serial: c.Serial,
 			NotBefore: view.Instant(c.NotBeforeMs), NotAfter: view.Instant(c.NotAfterMs),
 			NextOrder: view.Instant(c.NextOrderMs), Message: c.Message, Failures: c.Failures, Behind: c.Behind,
 		}

@@ -50,6 +50,7 @@ a virtual IP, and waits until one of them accepts connections.`,
 				return err
 			}
 			fmt.Fprintln(c.Out, svc.Id)
+			converge.WarnOfChange(c, svc)
 			converge.WarnOfVolumes(cmd.Context(), c, svc)
 			known := converge.WarnOfCovered(cmd.Context(), c, req)
 			if detach {

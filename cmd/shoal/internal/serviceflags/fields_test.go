@@ -30,7 +30,7 @@ var exceptions = []struct {
 	reason string
 }{
 	// These are no settings of a service.
-	{"Task.Attach Task.AutoRemove Task.Restart Task.NetworkOf Task.Owner Networks.Iface Networks.MAC", viaUsers,
+	{"Task.Attach Task.AutoRemove Task.Restart Task.NetworkOf Task.Owner Networks.Iface", viaUsers,
 		"only single tasks have it"},
 	{"Task.Container.HostNamespaces Task.Resources.MemoryLow Task.Resources.CPUShares Task.Resources.CpusetCPUs", viaUsers,
 		"as in Docker, only 'run' sets it"},
@@ -47,10 +47,10 @@ var exceptions = []struct {
 	{"Task.Container.Mounts.CreateSrc", viaFlags | viaStack, "only 'run --volume' and Docker's API set it"},
 
 	// Docker's services lack these.
-	{"AllowFrom AllowTo Balance OnMissingVolume Ports.Addr Ports.Floating Egress", viaDocker, "Swarm lacks it"},
-	{"Task.SingleWriter Task.WriterLease Backends", viaDocker, "Swarm lacks it"},
-	{"StableAddresses Networks.ReplicaAddrs", viaDocker, "Swarm lacks it"},
-	{"Networks.ReplicaAddrs", viaStack, "the plan of a deploy sets it, where the cluster allows the address"},
+	{"AllowFrom AllowTo Balance OnMissingVolume AutoRebalance Ports.Addr Ports.Floating Egress", viaDocker, "Swarm lacks it"},
+	{"Task.SingleWriter Task.WriterLease Backends BackendCheck BackendConstraints", viaDocker, "Swarm lacks it"},
+	{"StableAddresses Networks.ReplicaAddrs Networks.MAC", viaDocker, "Swarm lacks it"},
+	{"Networks.ReplicaAddrs Networks.MAC", viaStack, "the plan of a deploy sets it, where the cluster allows the address"},
 	{"Networks.Spare", viaUsers, "a deploy sends it for its other services, and it isn't stored"},
 	{"Routes", viaDocker, "Swarm lacks it, and a label sets it"},
 	{"Task.Container.API", viaDocker | viaStack, "Swarm and Compose lack it, and a label sets it"},

@@ -82,8 +82,10 @@ func parseAttachment(n string) (*shoalv1.NetworkAttachment, error) {
 				a.Aliases = append(a.Aliases, v)
 			case "ip", "ip6", "vip":
 				a.Addrs = append(a.Addrs, v)
+			case "mac-address":
+				a.Mac = strings.ToLower(v)
 			default:
-				return nil, fmt.Errorf("--network %q: key %q is unknown: use name, alias or ip", n, k)
+				return nil, fmt.Errorf("--network %q: key %q is unknown: use name, alias, ip or mac-address", n, k)
 			}
 		}
 	}

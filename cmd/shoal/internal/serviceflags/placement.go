@@ -41,6 +41,10 @@ var placementSettings = []setting{
 		name: "replicas-max-per-node", help: "maximum number of tasks per node (0: no limit)",
 		set: func(d *draft, n int32) error { d.Spec.MaxPerNode = n; return nil },
 	},
+	value[bool]{
+		name: "auto-rebalance", help: "spread the replicas again whenever a node has returned or joined",
+		set: func(d *draft, on bool) error { d.Spec.AutoRebalance = on; return nil },
+	},
 }
 
 // spreads reads placement preferences, of which there is one strategy.

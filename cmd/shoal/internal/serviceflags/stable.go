@@ -2,6 +2,7 @@ package serviceflags
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 
@@ -28,6 +29,14 @@ var stableSettings = []setting{
 		update: variant{help: "address of the only replica, like 10.0.1.50 on the first network, or NETWORK=ADDRESS; " +
 			"without an address, the choice ends (repeatable)"},
 		set: chooseAddresses,
+	},
+	value[[]string]{
+		name: "mac-address", on: tasks,
+		help: "MAC address of the only replica, like 02:42:ac:11:00:02 on the first network, or NETWORK=ADDRESS (repeatable)",
+		update: variant{help: "MAC address of the only replica, like 02:42:ac:11:00:02 on the first network, or NETWORK=ADDRESS; " +
+			"without an address, the choice ends (repeatable)"},
+		run: variant{help: "MAC address, like 02:42:ac:11:00:02 on the first network, or NETWORK=ADDRESS (repeatable)"},
+		set: chooseMACs,
 	},
 }
 
@@ -64,6 +73,29 @@ func chooseAddresses(d *draft, values []string) error {
 		}
 		given[a] = append(given[a], addr.String())
 		a.ReplicaAddrs = append(slices.DeleteFunc(a.ReplicaAddrs, sameFamily), addr.String())
+	}
+	return nil
+}
+
+// chooseMACs applies the values of --mac-address.
+func chooseMACs(d *draft, values []string) error {
+	for _, value := range values {
+		network, text, named := strings.Cut(value, "=")
+		if !named {
+			network, text = "", value
+		}
+		a, err := d.attachment(network)
+		if err != nil {
+			return fmt.Errorf("--mac-address %s: %w", value, err)
+		}
+		mac, err := net.ParseMAC(text)
+		if err != nil && text != "" {
+			return fmt.Errorf("--mac-address %s: %q is not a MAC address: use one like 02:42:ac:11:00:02", value, text)
+		}
+		a.Mac = mac.String()
+		for i := 0; value == "" && i < len(d.Spec.Networks); i++ {
+			d.Spec.Networks[i].Mac = ""
+		}
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/clustercmd"
@@ -117,7 +118,7 @@ func snapshotRestore(c *cli.Env) *cobra.Command {
 
 This node becomes the only manager. The other managers are rejected, as with 'shoal init
 --force-new-cluster'. Workers follow automatically if this node has the address of an earlier
-manager; otherwise they have to leave and join.`,
+manager. Otherwise run 'shoal join --rejoin' on them, which keeps their tasks.`,
 		Example: "  shoal snapshot restore cluster.snap\n  shoal snapshot restore --advertise-addr 192.0.2.1 cluster.snap",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
@@ -132,6 +133,8 @@ manager; otherwise they have to leave and join.`,
 				return err
 			}
 			clustercmd.PrintRecovered(c, resp.Msg)
+			fmt.Fprintf(c.Out, "If no earlier manager had this address, run this on the other nodes:\n\n    shoal join --rejoin %s\n",
+				api.OuterAddr(resp.Msg.GetNode()))
 			if k := resp.Msg.UnlockKey; k != "" {
 				fmt.Fprintf(c.Out, "\nThe managers' state on disk is encrypted with the same unlock key as before: 'shoal unlock-key' shows it.\n")
 			}

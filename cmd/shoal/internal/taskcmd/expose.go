@@ -3,17 +3,13 @@ package taskcmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
-	"maps"
 	"slices"
-
-	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -25,7 +21,7 @@ func exposed(ctx context.Context, c *cli.Env, req *shoalv1.CreateTaskRequest, ex
 		if err != nil {
 			return nil, err
 		}
-		of, err := exposedBy(ctx, c, nodes[0].Id, ct)
+		of, err := imagecheck.Exposed(ctx, c.API(), nodes[0].Id, ct)
 		if err != nil {
 			return nil, err
 		}
@@ -45,39 +41,4 @@ func exposed(ctx context.Context, c *cli.Env, req *shoalv1.CreateTaskRequest, ex
 		}
 	}
 	return out, nil
-}
-
-// exposedBy are the ports that an image says it serves. It is fetched as the task would have
-// it fetched.
-func exposedBy(ctx context.Context, c *cli.Env, node string, ct *shoalv1.Container) ([]string, error) {
-	inspect := func() (out []string, err error) {
-		resp, err := c.Node().ImageInspect(ctx, client.ForNode(&shoalv1.ImageInspectRequest{Image: ct.Image}, node))
-		if err != nil {
-			return nil, err
-		}
-		var image struct {
-			Config struct{ ExposedPorts map[string]struct{} }
-		}
-		if err := json.Unmarshal(resp.Msg.Config, &image); err != nil {
-			return nil, fmt.Errorf("configuration of image %s: %w", ct.Image, err)
-		}
-		return slices.Sorted(maps.Keys(image.Config.ExposedPorts)), nil
-	}
-	if ct.Pull != spec.PullAlways {
-		out, err := inspect()
-		if connect.CodeOf(err) != connect.CodeNotFound || ct.Pull == spec.PullNever {
-			return out, err
-		}
-	}
-	stream, err := c.Node().ImagePull(ctx, client.ForNode(&shoalv1.ImagePullRequest{Image: ct.Image, Auth: ct.RegistryAuth}, node))
-	if err != nil {
-		return nil, err
-	}
-	defer stream.Close()
-	for stream.Receive() {
-	}
-	if err := stream.Err(); err != nil {
-		return nil, c.API().Explain(err)
-	}
-	return inspect()
 }

@@ -32,4 +32,10 @@ func prettyBackends(p pretty, s *shoalv1.Service) {
 	for _, b := range client.Backends(s) {
 		p.line(1, "Backend", strings.TrimSuffix(fmt.Sprintf("%s, %s: %s", b, b.State, b.Message), ": "))
 	}
+	if check := s.GetSpec().GetBackendCheck(); check != "" {
+		p.line(1, "Backend Check", check)
+	}
+	for _, c := range s.GetSpec().GetBackendConstraints() {
+		p.line(1, "Backend Constraint", c)
+	}
 }

@@ -99,7 +99,7 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 		p.line(1, "Message", u.Message)
 	}
 	prettyCanary(p, v.Canary, s.Canary)
-	if len(v.Spec.Constraints)+len(v.Spec.Spread)+v.Spec.MaxPerNode > 0 {
+	if len(v.Spec.Constraints)+len(v.Spec.Spread)+v.Spec.MaxPerNode > 0 || v.Spec.AutoRebalance {
 		p.head("Placement")
 		if len(v.Spec.Constraints) > 0 {
 			p.line(1, "Constraints", v.Spec.Constraints)
@@ -109,6 +109,9 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 		}
 		if v.Spec.MaxPerNode > 0 {
 			p.line(1, "Max Replicas Per Node", v.Spec.MaxPerNode)
+		}
+		if v.Spec.AutoRebalance {
+			p.line(1, "Auto Rebalance", true)
 		}
 	}
 	if v.Spec.HasProgram() {
@@ -212,6 +215,9 @@ func PrettyNode(w io.Writer, n *shoalv1.NodeInfo) error {
 	p.head("Status")
 	p.line(1, "State", output.Capital(v.Status))
 	p.line(1, "Availability", output.Capital(v.Availability))
+	if v.ReplaceAfter > 0 {
+		p.line(1, "Replace After", v.ReplaceAfter)
+	}
 	p.line(1, "Address", v.Addr)
 	p.line(1, "Message", v.Message)
 	if v.Role == spec.RoleManager {

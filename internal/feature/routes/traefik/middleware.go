@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"net/textproto"
 	"net/url"
 	"regexp"
 	"slices"
@@ -23,6 +24,7 @@ const maxMiddlewares = 100
 type middleware struct {
 	label, name string
 	settings    map[string]string
+	rank        int // of the claims that it makes: an earlier middleware has a higher one
 }
 
 // take returns a setting, and counts it as expressed.
@@ -32,47 +34,62 @@ func (m middleware) take(key string) string {
 	return value
 }
 
-// middlewares applies those of a claim's router. It returns further claims, for paths that are redirected.
-func (c *converter) middlewares(cl *claim) (more []*claim) {
-	label, queue := cl.router.label+".middlewares", list(cl.router.settings["middlewares"])
-	for n := 0; len(queue) > 0 && !cl.options.Redirects() && (!cl.toHTTPS || !cl.plainOnly); n++ {
+// reference is the name of a middleware, and the provider of what names it.
+type reference struct{ name, from string }
+
+func references(names []string, from string) (out []reference) {
+	for _, name := range names {
+		out = append(out, reference{name, from})
+	}
+	return out
+}
+
+// middlewares applies those of an entrypoint, and those of a claim's router. It returns the claim, after further ones for the
+// paths that get something else.
+func (c *converter) middlewares(cl *claim, e *entry) []*claim {
+	r, all := cl.router, []*claim{cl}
+	queue := references(slices.Concat(e.middlewares, list(r.settings["middlewares"])), r.source.provider)
+	for n := 0; len(queue) > 0 && n <= maxMiddlewares; n++ {
 		ref := queue[0]
-		o := c.find("http.middlewares", ref)
-		if queue = queue[1:]; o == nil || n > maxMiddlewares {
-			cl.guarded = true
-			if cl.fail(label, "%s may be a protection: give the file that defines it with --with", ref); n > maxMiddlewares {
-				break
+		o := c.find("http.middlewares", ref.name, ref.from)
+		queue = queue[1:]
+		var kinds []string
+		m := middleware{settings: map[string]string{}, rank: maxMiddlewares + 1 - n}
+		if o != nil {
+			for key, value := range o.settings {
+				kind, rest, _ := strings.Cut(key, ".")
+				kinds, m.settings[rest] = append(kinds, kind), value
+				m.label, m.name = o.label+"."+kind, o.name
 			}
-			continue
-		}
-		if o.twice {
-			cl.guarded = true
-			cl.fail(o.label, "two services define it differently")
-		}
-		byKind := map[string]middleware{}
-		for key, value := range o.settings {
-			kind, rest, _ := strings.Cut(key, ".")
-			if byKind[kind].settings == nil {
-				byKind[kind] = middleware{o.label + "." + kind, o.name, map[string]string{}}
+			slices.Sort(kinds)
+			if kinds = slices.Compact(kinds); slices.Equal(kinds, []string{"chain"}) {
+				queue = append(references(list(m.take("middlewares")), o.source.provider), queue...)
 			}
-			byKind[kind].settings[rest] = value
 		}
-		for _, kind := range slices.Sorted(maps.Keys(byKind)) {
-			m := byKind[kind]
-			if kind == "chain" {
-				queue = append(list(m.take("middlewares")), queue...)
-			} else {
-				more = append(more, c.apply(cl, kind, m)...)
+		for _, to := range all {
+			switch {
+			case o == nil || n == maxMiddlewares || len(all) > maxMatches:
+				to.refuse(r.label+".middlewares", "%s may be a protection: give the file that defines it with --with", ref.name)
+			case len(kinds) != 1:
+				to.refuse(o.label, "a middleware of Traefik has one kind, and this has %d", len(kinds))
+			case to.answered():
+			default:
+				own := m
+				own.settings = maps.Clone(m.settings)
+				to.uses(o)
+				all = append(all, c.apply(to, kinds[0], own)...)
 			}
 		}
 	}
-	return more
+	return append(all[1:], cl)
 }
 
 // apply gives a claim the options of one middleware.
 func (c *converter) apply(cl *claim, kind string, m middleware) (more []*claim) {
 	protects := true
 	switch kind {
+	case "chain":
+		protects = len(m.settings) > 0
 	case "basicauth":
 		c.basicAuth(cl, m)
 	case "forwardauth":
@@ -84,7 +101,7 @@ func (c *converter) apply(cl *claim, kind string, m middleware) (more []*claim) 
 	case "buffering":
 		cl.buffering(m)
 	case "stripprefix", "stripprefixregex", "addprefix", "replacepathregex":
-		cl.rewrite(kind, m)
+		more = cl.rewrite(kind, m)
 	case "redirectregex":
 		more = cl.redirect(m)
 	case "redirectscheme":
@@ -92,10 +109,13 @@ func (c *converter) apply(cl *claim, kind string, m middleware) (more []*claim) 
 			cl.toHTTPS, m.settings = true, nil
 		}
 	case "headers":
-		cl.headers(m)
+		cl.headers(m, c.proxy.version)
 	case "compress":
 		cl.options.Compress, protects = true, false
-		if m.take(""); m.settings["excludedcontenttypes"] == "text/event-stream" {
+		if on := m.take(""); isBool(on) && !isTrue(on) {
+			cl.fail(m.label, "a middleware of Traefik has one kind, and this has none")
+		}
+		if m.settings["excludedcontenttypes"] == "text/event-stream" {
 			m.take("excludedcontenttypes")
 		}
 	case "retry":
@@ -105,8 +125,7 @@ func (c *converter) apply(cl *claim, kind string, m middleware) (more []*claim) 
 		cl.lose(m.label, "routes have no such option")
 		return nil
 	default:
-		cl.guarded = true
-		cl.fail(m.label, "routes have no such option")
+		cl.refuse(m.label, "routes have no such option")
 		return nil
 	}
 	cl.guarded = cl.guarded || protects && kind != "redirectscheme"
@@ -156,20 +175,30 @@ func (c *converter) basicAuth(cl *claim, m middleware) {
 	}
 	users, file := list(m.take("users")), m.take("usersfile")
 	secret, isSecret := strings.CutPrefix(file, "/run/secrets/")
-	switch o.BasicAuth, o.UserHeader = m.name+"-users", m.take("headerfield"); {
+	switch o.BasicAuth, o.UserHeader = strings.ToLower(strings.ReplaceAll(m.name, nameDot, "."))+"-users", m.take("headerfield"); {
 	case (file == "") == (users == nil):
 		cl.fail(m.label, "a route has its users in one secret: give either users or usersfile")
-	case isSecret && slices.Contains(c.Secrets, secret):
+	case isSecret && slices.Contains(c.secrets, secret):
 		o.BasicAuth = secret
 	case file != "":
-		cl.files[o.BasicAuth] = file
+		cl.files[c.secretFor(o, file)] = file
 		cl.note(m.label+".usersfile", "give the secret %s the path that this file has where you deploy", o.BasicAuth)
 	default:
-		cl.logins[o.BasicAuth] = strings.Join(users, "\n") + "\n"
+		text := strings.Join(users, "\n") + "\n"
+		cl.logins[c.secretFor(o, text)] = text
 	}
 	if m.take("realm"); isTrue(m.take("removeheader")) {
 		o.RequestHeaders = append(o.RequestHeaders, routeopt.Header{Name: "Authorization"})
 	}
+}
+
+// secretFor returns a name of BasicAuth that no other users have. Two providers may each have a middleware of one name.
+func (c *converter) secretFor(o *routeopt.Options, users string) string {
+	for c.users[o.BasicAuth] != "" && c.users[o.BasicAuth] != users {
+		o.BasicAuth += "-other"
+	}
+	c.users[o.BasicAuth] = users
+	return o.BasicAuth
 }
 
 var headerPrefix = regexp.MustCompile(`^\^([\w-]+)(\.\*)?$`)
@@ -184,6 +213,13 @@ func (c *converter) forwardAuth(cl *claim, m middleware) {
 	}
 	m.take("trustforwardheader") // it gets only the proxy's own
 	m.take("maxresponsebodysize")
+	m.take("addauthcookiestoresponse") // the client gets all
+	m.take("tls.insecureskipverify")
+	for _, h := range o.RequestHeaders {
+		if h.Name = textproto.CanonicalMIMEHeaderKey(h.Name); h.Name == "Authorization" || h.Name == "Cookie" {
+			cl.fail(m.label, "the auth service would get the client's own header %s, which an earlier middleware changes", h.Name)
+		}
+	}
 	o.AuthHeaders = list(m.take("authresponseheaders"))
 	if prefix := headerPrefix.FindStringSubmatch(m.settings["authresponseheadersregex"]); prefix != nil {
 		m.take("authresponseheadersregex")
@@ -208,10 +244,21 @@ func (c *converter) forwardAuth(cl *claim, m middleware) {
 		cl.fail(m.label+".address", "the auth service must be one of the cluster: %v", err)
 	}
 	o.ForwardAuth = "http://" + cl.auth.route.Host + u.RequestURI()
-	if slices.ContainsFunc(c.Services, func(s Service) bool { return s.Name == name }) {
+	if c.own[name] {
 		cl.auth.service = name
 	} else {
 		cl.note(m.label+".address", "give the auth service the route %s, or all requests get 503", cl.auth.route)
+	}
+}
+
+// afterAuth names a header that only the replicas get in Traefik. A route sets it for its auth service, too.
+func (cl *claim) afterAuth(label, name string) {
+	switch {
+	case cl.options.ForwardAuth == "" || slices.Contains([]string{"authorization", "cookie", "host"}, name):
+	case slices.Contains([]string{"x-forwarded-host", "x-forwarded-for", "x-real-ip", "x-original-url"}, name):
+		cl.fail(label, "the auth service would get this header, too, and judge by it")
+	default:
+		cl.note(label, "the auth service gets this header, too")
 	}
 }
 
@@ -266,7 +313,7 @@ var headerSwitches = map[string]routeopt.Header{
 	"framedeny":                     {Name: "X-Frame-Options", Value: "DENY"},
 }
 
-func (cl *claim) headers(m middleware) {
+func (cl *claim) headers(m middleware, version int) {
 	o := &cl.options
 	var response []routeopt.Header
 	set := func(to *[]routeopt.Header, name, value string) {
@@ -283,11 +330,14 @@ func (cl *claim) headers(m middleware) {
 		set(&response, "Strict-Transport-Security", fmt.Sprintf("max-age=%s%s%s", seconds,
 			map[bool]string{true: "; includeSubDomains"}[subdomains], map[bool]string{true: "; preload"}[preload]))
 	}
-	cl.toHTTPS = isTrue(m.take("sslredirect")) || isTrue(m.take("ssltemporaryredirect")) || cl.toHTTPS
+	for _, key := range []string{"sslredirect", "ssltemporaryredirect"} {
+		cl.toHTTPS = isTrue(m.take(key)) && version < 3 || cl.toHTTPS
+	}
 	o.CORS = append(o.CORS, list(m.take("accesscontrolalloworiginlist")+","+m.take("accesscontrolalloworigin"))...)
 	for _, key := range slices.Sorted(maps.Keys(m.settings)) {
 		switch kind, name, _ := strings.Cut(key, "."); {
 		case kind == "customrequestheaders":
+			cl.afterAuth(m.label+"."+key, name)
 			set(&o.RequestHeaders, name, m.take(key))
 		case kind == "customresponseheaders":
 			set(&response, name, m.take(key))

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/http"
 	"regexp"
-	"regexp/syntax"
 	"slices"
 	"strings"
 
@@ -12,7 +11,7 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 )
 
-// This file has the middlewares with regular expressions. Routes have none, so only those of a plain form convert.
+// This file has the middlewares that change or redirect paths.
 
 var (
 	literalPrefix = regexp.MustCompile(`^\^?(/[\w/.~-]*)$`)
@@ -21,28 +20,28 @@ var (
 )
 
 // rewrite converts the middlewares that change the start of a path.
-func (cl *claim) rewrite(kind string, m middleware) {
+func (cl *claim) rewrite(kind string, m middleware) (parts []*claim) {
 	o := &cl.options
 	var strip []string
 	add := ""
 	switch kind {
 	case "addprefix":
 		o.AddPrefix = strings.TrimSuffix(m.take("prefix"), "/") + o.AddPrefix
-		return
+		return nil
 	case "stripprefix":
 		m.take("forceslash")
 		strip = list(m.take("prefixes"))
 	case "stripprefixregex":
 		prefix := literalPrefix.FindStringSubmatch(m.settings["regex"])
 		if prefix == nil {
-			return
+			return nil
 		}
 		m.take("regex")
 		strip = prefix[1:]
 	default:
 		from, to := restOfPath.FindStringSubmatch(m.settings["regex"]), newPrefix.FindStringSubmatch(m.settings["replacement"])
 		if from == nil || to == nil || !strings.HasPrefix(cl.route.Path, from[1]) {
-			return
+			return cl.replace(m)
 		}
 		clear(m.settings)
 		strip, add = from[1:2], to[1]
@@ -59,41 +58,79 @@ func (cl *claim) rewrite(kind string, m middleware) {
 	case len(strip) > 0:
 		o.StripPrefix, o.AddPrefix = strings.TrimSuffix(strip[0], "/"), add
 	}
+	return nil
 }
+
+// replace converts a replacepathregex that gives some paths below the claim's own another beginning, which ends with a slash.
+func (cl *claim) replace(m middleware) (parts []*claim) {
+	texts, ok := expand(m.settings["regex"])
+	to := m.settings["replacement"]
+	if !ok || strings.Contains(to, "$") || !strings.HasSuffix(to, "/") || cl.rewritten() {
+		return nil
+	}
+	for _, text := range texts {
+		path, anchored := strings.CutPrefix(text, begin)
+		if !anchored || strings.ContainsAny(path, marks) || strings.HasPrefix(cl.route.Path+"/", path) {
+			return nil
+		}
+		if routing.Covers(cl.route.Path, cl.options.Match, path) {
+			part := cl.part(match{path: path}, m.rank)
+			part.options.StripPrefix, part.options.AddPrefix = part.route.Path, strings.TrimSuffix(to, "/")
+			parts = append(parts, part)
+		}
+	}
+	clear(m.settings)
+	return parts
+}
+
+func (cl *claim) rewritten() bool { return cl.options.StripPrefix+cl.options.AddPrefix != "" }
 
 // redirect converts redirectregex, if the paths that it concerns can be listed. Those below the claim's own get further
 // claims. The regular expression is then tried on some URLs to learn where it leads.
-func (cl *claim) redirect(m middleware) (more []*claim) {
-	pattern, replacement := m.settings["regex"], m.settings["replacement"]
-	re, err := regexp.Compile(pattern)
-	paths, listed := redirectedPaths(pattern)
-	if err != nil || !listed || cl.route.Host == routing.AnyHost {
+func (cl *claim) redirect(m middleware) (parts []*claim) {
+	re, err := regexp.Compile(m.settings["regex"])
+	paths, listed := redirectedPaths(m.settings["regex"])
+	if err != nil || !listed || cl.rewritten() {
 		return nil
 	}
-	permanent := isTrue(m.take("permanent"))
-	clear(m.settings)
+	m.take("regex")
+	replacement, permanent := m.take("replacement"), isTrue(m.take("permanent"))
 	for _, p := range paths {
 		to := cl
-		if path, option := p.place(); !strings.HasPrefix(cl.route.Path+"/", cmp.Or(p.path, "/")) || p.exact {
-			if !routing.Covers(cl.route.Path, cl.options.Match, p.path) {
-				continue
-			}
-			to = new(*cl)
-			to.route.Path, to.options.Match, to.guarded = path, option, true
-			to.problems, to.notes = slices.Clone(cl.problems), nil
+		switch own := cmp.Or(cl.route.Path, "/"); {
+		case cl.answered():
+			return parts
+		case p.exact && cl.options.Match == routeopt.Exact && p.path == own:
+		case !p.exact && (strings.HasPrefix(own, p.path) || cl.options.Match != routeopt.Exact && own+"/" == p.path):
+		case routing.Covers(cl.route.Path, cl.options.Match, p.path):
+			to = cl.part(p.match, m.rank)
+		case p.deep:
+			to = cl.part(p.match, m.rank) // only to learn whether it may be ignored
+			to.idle = true
+		default:
+			continue
 		}
-		if to.follow(m.label, re, replacement, permanent) && to != cl {
-			more = append(more, to)
+		target, redirects := to.follow(m.label, re, replacement, permanent)
+		// Elsewhere, a well-known path means nothing, and one that only lacks its slash is open anyway.
+		if redirects && p.deep && !strings.HasPrefix(p.path, "/.well-known") && !strings.HasSuffix(target, p.path+"/") {
+			cl.refuse(m.label+".regex", "it also matches %s below other paths: use [^/]+ for the host", p.path)
+		}
+		if redirects && to != cl && to.idle == cl.idle {
+			parts = append(parts, to)
 		}
 	}
-	return more
+	return parts
 }
 
-// follow gives a claim the redirect that a regular expression makes of its URLs, and reports whether there is one.
-func (cl *claim) follow(label string, re *regexp.Regexp, replacement string, permanent bool) bool {
-	base := "https://" + cl.route.Name()
+// follow gives a claim the redirect that a regular expression makes of its URLs. It returns where one of them leads.
+func (cl *claim) follow(label string, re *regexp.Regexp, replacement string, permanent bool) (target string, redirects bool) {
+	host, many := strings.CutPrefix(cl.route.Host, routing.AnyHost)
+	if many {
+		host = "any-" + templated + cmp.Or(host, ".test")
+	}
+	base := "https://" + host + cl.route.Path
 	if cl.route.HTTP {
-		base = "http://" + cl.route.Name()
+		base = "http://" + host + cl.route.Path
 	}
 	rests := []string{"/", "/a/b.c?d=e", "/x"}
 	if cl.options.Match == routeopt.Exact {
@@ -109,101 +146,26 @@ func (cl *claim) follow(label string, re *regexp.Regexp, replacement string, per
 	same := func(all []string) bool {
 		return len(all) == len(rests) && !slices.ContainsFunc(all, func(s string) bool { return s != all[0] })
 	}
-	switch {
+	plainOnly := strings.HasPrefix(strings.TrimPrefix(re.String(), "^"), "http://")
+	switch cl.guarded = cl.guarded || len(whole) > 0; {
+	case same(cut) && cut[0] == "https://"+host+cl.route.Path && cl.route.HTTP:
+		cl.toHTTPS = true
+		return whole[0], true
+	case many && (len(whole) == 0 && (cl.route.HTTP || !plainOnly) || len(whole) > 0 && strings.Contains(whole[0], host)):
+		cl.refuse(label, "where it leads depends on the host, and the router has many")
+		return "", true
 	case len(whole) == 0:
-		return false
+		return "", false
 	case same(whole):
 		o.RedirectTo = whole[0]
-	case same(cut) && cut[0] == "https://"+cl.route.Name():
-		cl.toHTTPS = true
-		return false
 	case same(cut):
 		o.Redirect = cut[0]
 	default:
 		cl.fail(label, "a route redirects to a fixed URL, or appends the rest of the path to one")
-		return true
+		return whole[0], true
 	}
 	if o.RedirectStatus = http.StatusFound; permanent {
 		o.RedirectStatus = http.StatusMovedPermanently
 	}
-	return true
-}
-
-var (
-	// urlParts splits a regular expression before the first slash after the scheme.
-	urlParts = regexp.MustCompile(`^((?:[^/]*://)?(?:\[[^\]]*\]|[^/\[])*)(/.*)?$`)
-	// inPath finds text after a wildcard, which could be in the path as well as in the host.
-	inPath = regexp.MustCompile(`\.[*+].*[A-Za-z]`)
-)
-
-// redirectedPaths lists the paths that a regular expression for URLs can match.
-func redirectedPaths(pattern string) (paths []match, ok bool) {
-	parts := urlParts.FindStringSubmatch(strings.ReplaceAll(pattern, `\/`, "/"))
-	switch {
-	case parts == nil:
-		return nil, false
-	case parts[2] == "":
-		return []match{{}}, !inPath.MatchString(parts[1]) && (strings.Contains(parts[1], "://") || !strings.ContainsFunc(parts[1], isLetter))
-	}
-	re, err := syntax.Parse(parts[2], syntax.Perl)
-	if err != nil {
-		return nil, false
-	}
-	all, ok := expand([]partial{{}}, re)
-	for _, p := range all {
-		paths = either(paths, []match{{path: p.text, exact: p.ended && !p.open}})
-	}
-	return paths, ok
-}
-
-func isLetter(r rune) bool { return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' }
-
-// partial is a text that the start of a regular expression matches.
-type partial struct {
-	text        string
-	open, ended bool // any text may follow; the URL ends
-}
-
-// expand appends what a regular expression matches to some texts. A dot counts as itself, as its authors mean it.
-func expand(in []partial, re *syntax.Regexp) (out []partial, ok bool) {
-	const most = 32
-	switch re.Op {
-	case syntax.OpEmptyMatch:
-		return in, true
-	case syntax.OpCapture, syntax.OpConcat:
-		out, ok = in, true
-		for i := 0; ok && i < len(re.Sub); i++ {
-			out, ok = expand(out, re.Sub[i])
-		}
-		return out, ok
-	case syntax.OpQuest, syntax.OpAlternate:
-		if re.Op == syntax.OpQuest {
-			out = slices.Clone(in)
-		}
-		for _, sub := range re.Sub {
-			more, ok := expand(in, sub)
-			if out = append(out, more...); !ok || len(out) > most {
-				return nil, false
-			}
-		}
-		return out, true
-	}
-	for _, p := range in {
-		switch wild := (re.Op == syntax.OpStar || re.Op == syntax.OpPlus) && re.Sub[0].Op == syntax.OpAnyCharNotNL; {
-		case wild:
-			p.open = true
-		case re.Op == syntax.OpEndText:
-			p.ended = true
-		case p.open || p.ended || re.Flags&syntax.FoldCase != 0:
-			return nil, false
-		case re.Op == syntax.OpLiteral:
-			p.text += string(re.Rune)
-		case re.Op == syntax.OpAnyCharNotNL:
-			p.text += "."
-		default:
-			return nil, false
-		}
-		out = append(out, p)
-	}
-	return out, true
+	return whole[0], true
 }

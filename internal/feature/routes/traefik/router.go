@@ -2,86 +2,27 @@ package traefik
 
 import (
 	"cmp"
-	"fmt"
-	"maps"
-	"regexp"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
 	"github.com/shoalnet/shoal/internal/feature/routes/routing"
-	"github.com/shoalnet/shoal/spec"
-)
-
-// claim is one host and path of a router, and the route that it becomes.
-type claim struct {
-	router   *object
-	service  string
-	priority int
-	route    spec.Route
-	options  routeopt.Options
-	logins   map[string]string
-	files    map[string]string
-	auth     struct {
-		service string
-		route   spec.Route
-	}
-
-	plainOnly bool // its router has only entrypoints without TLS
-	toHTTPS   bool // it redirects to HTTPS
-	guarded   bool // it may refuse clients, or keep them from a path
-	failed    bool // it has no route
-	covered   bool // another claim's route stands for it
-	unplaced  bool // its hosts and paths are unknown
-
-	problems, notes []Remark
-}
-
-func (cl *claim) remark(label, format string, args ...any) Remark {
-	return Remark{cl.router.owner.Name, label, fmt.Sprintf(format, args...)}
-}
-
-// fail leaves the claim's route out.
-func (cl *claim) fail(label, format string, args ...any) {
-	r := cl.remark(label, format, args...)
-	r.Text += "; router " + cl.router.name + " is left out"
-	cl.failed, cl.problems = true, append(cl.problems, r)
-}
-
-// lose names a setting that the route lacks, and that protects nothing.
-func (cl *claim) lose(label, format string, args ...any) {
-	cl.problems = append(cl.problems, cl.remark(label, format, args...))
-}
-
-func (cl *claim) note(label, format string, args ...any) {
-	cl.notes = append(cl.notes, cl.remark(label, format, args...))
-}
-
-// Entrypoints are known by their usual names. Another one may be a port that only some clients reach.
-var (
-	plainEntry  = regexp.MustCompile(`^(web|http|(web|http)?[-_]?insecured?|(web|http)[-_]?80)$`)
-	secureEntry = regexp.MustCompile(`^(https|(web|http)?[-_]?(secured?|ssl|tls)|(web|https)[-_]?443)$`)
 )
 
 // newClaims returns a claim for each alternative of a router's rule.
 func (c *converter) newClaims(r *object) (claims []*claim) {
 	rule := r.settings["rule"]
-	matches, err := parseRule(rule)
+	priority, _ := strconv.Atoi(r.settings["priority"])
+	matches, err := parseRule(rule, cmp.Or(r.settings["rulesyntax"], c.proxy.syntax))
 	if err != nil {
-		matches = []match{{}}
+		matches, priority = []match{{unknown: "rule"}}, math.MaxInt
 	}
 	for _, m := range matches {
-		cl := &claim{router: r, service: r.owner.Name, priority: len(rule), unplaced: err != nil,
-			logins: map[string]string{}, files: map[string]string{}}
-		if p, _ := strconv.Atoi(r.settings["priority"]); p != 0 {
-			cl.priority = p
-		}
-		cl.route.Host = cmp.Or(m.host, routing.AnyHost)
-		cl.route.Path, cl.options.Match = m.place()
-		switch {
-		case r.twice:
-			cl.fail(r.label, "two services define it differently")
+		cl := newClaim(r, m, cmp.Or(priority, len(rule)))
+		cl.unplaced = err != nil || strings.Contains(rule, templated)
+		switch cl.uses(r); {
 		case rule == "":
 			cl.fail(r.label, "it has no rule, and routes have no default one")
 		case err != nil:
@@ -89,122 +30,163 @@ func (c *converter) newClaims(r *object) (claims []*claim) {
 		case m.unknown != "":
 			cl.fail(r.label+".rule", "routes match only a host and a path, and not %s", m.unknown)
 		case m.exact && m.path != "/" && strings.HasSuffix(m.path, "/"):
+			cl.options.Match, cl.maybe = routeopt.Below, true
 			cl.fail(r.label+".rule", "the path of a route can't end with a slash")
+		case cl.route.Wildcard():
+			cl.note(r.label+".rule", "%s stands for one label, and its certificate needs 'shoal route config --dns-provider'", m.host)
 		}
 		cl.allow(r.label+".rule", m.clients)
-		c.entrypoints(cl)
 		claims = append(claims, cl)
 	}
 	return claims
 }
 
-// entrypoints decides whether a claim has TLS.
-func (c *converter) entrypoints(cl *claim) {
-	r := cl.router
-	secure := false
-	for key, value := range r.settings {
-		secure = secure || strings.HasPrefix(key, "tls.") || key == "tls" && (isTrue(value) || !isBool(value))
-	}
-	names := list(strings.ToLower(r.settings["entrypoints"]))
-	cl.plainOnly = len(names) > 0 && !secure
-	for _, name := range names {
-		switch withTLS, given := c.Entrypoints[name]; {
-		case withTLS || !given && secureEntry.MatchString(name):
-			secure, cl.plainOnly = true, false
-		case !given && !plainEntry.MatchString(name):
-			cl.fail(r.label+".entrypoints", "entrypoint %s may be a port that not all clients reach: if it is 80 or 443, "+
-				"say so with --entrypoint %[1]s=http or %[1]s=https", name)
+// placed returns a router's claims at each of its entrypoints that is port 80 or 443.
+func (c *converter) placed(r *object, each func(*claim, *entry)) {
+	all, guessed := c.entriesOf(r)
+	served := false
+	for _, e := range all {
+		if !e.serves(r) {
+			continue
+		}
+		served = true
+		for _, cl := range c.newClaims(r) {
+			if cl.route.HTTP = e.door == plainPort; guessed && cl.route.HTTP {
+				cl.idle = true
+			} else if guessed && !hasTLS(r) {
+				cl.note(r.label, "it names no entrypoint, so it gets HTTPS: for plain HTTP, put http:// before its route")
+			}
+			if e.unknown != "" {
+				cl.guarded = true
+				cl.failBy(Remark{c.proxy.service, e.unknown, "convert doesn't know this setting, which may refuse clients"})
+			}
+			each(cl, e)
 		}
 	}
-	cl.route.HTTP = !secure
+	i := slices.IndexFunc(all, func(e *entry) bool { return e.door == otherPort })
+	switch own := !r.source.foreign() && !strings.HasSuffix(r.settings["service"], "@internal"); {
+	case own && !served:
+		c.add(&c.Problems, Remark{r.source.name(), r.label + ".entrypoints", whyUnserved(r, all) + "; router " + r.name + " is left out"})
+	case own && i >= 0 && r.settings["entrypoints"] != "":
+		c.add(&c.Notes, Remark{r.source.name(), r.label + ".entrypoints", "routes have only the ports 80 and 443, and not " + all[i].name})
+	}
 }
 
 func (c *converter) httpRouter(r *object) {
-	for _, cl := range c.newClaims(r) {
-		for _, key := range slices.Sorted(maps.Keys(r.settings)) {
-			c.routerSetting(cl, key, r.settings[key])
+	c.placed(r, func(cl *claim, e *entry) {
+		for _, key := range sortedKeys(r.settings) {
+			cl.routerSetting(key)
 		}
-		more := c.middlewares(cl)
-		if cl.toHTTPS && !cl.plainOnly {
-			cl.route.HTTP = false
+		if !cl.route.HTTP {
+			c.tlsOptions(cl, e)
 		}
-		switch backend := r.settings["service"]; {
-		case cl.toHTTPS && cl.plainOnly:
-			continue // a route with HTTPS redirects by itself
-		case cl.options.Redirects():
-		case strings.HasSuffix(backend, "@internal"):
-			add(&c.Notes, cl.remark(r.label, "it leads to Traefik itself, and gets no route"))
-			continue
-		default:
-			c.backend(cl, "http.services", backend)
+		for _, cl := range c.middlewares(cl, e) {
+			switch backend := r.settings["service"]; {
+			case cl.toHTTPS && cl.route.HTTP: // a route with HTTPS redirects by itself
+				cl.idle, cl.guarded = true, true
+			case cl.options.Redirects():
+			case strings.HasSuffix(backend, "@internal"):
+				if !cl.idle {
+					c.add(&c.Notes, cl.remark(r.label, "it leads to Traefik itself, and gets no route"))
+				}
+				cl.idle, cl.guarded, cl.failed = true, true, true
+			default:
+				c.backend(cl, "http.services", backend)
+			}
+			cl.finish()
+			c.claims = append(c.claims, cl)
 		}
-		for _, o := range append(more, cl) {
-			o.service = cl.service
-			c.finish(o)
+	})
+	if r.source.service == nil && !strings.HasSuffix(r.settings["service"], "@internal") {
+		c.add(&c.Notes, Remark{"", r.label, "only routers of labels get routes: 'shoal svc create --backend' reaches servers outside"})
+	}
+}
+
+func (cl *claim) routerSetting(key string) {
+	switch first, _, _ := strings.Cut(key, "."); {
+	case slices.Contains([]string{"rule", "rulesyntax", "priority", "entrypoints", "middlewares", "service", "tls",
+		"tls.certresolver", "tls.options"}, key), first == "observability":
+	case strings.HasPrefix(key, "tls.domains"):
+		cl.note(cl.router.label+".tls.domains", "Shoal orders a certificate for each host of a route")
+	default:
+		cl.refuse(cl.router.label+"."+key, "routes have no such setting")
+	}
+}
+
+// tlsOptions applies those of a router or of its entrypoint. Traefik falls back on the default ones if the routers of a host
+// disagree, so these count, too.
+func (c *converter) tlsOptions(cl *claim, e *entry) {
+	r, ref := cl.router, e.tlsOptions
+	label := r.label + ".tls.options"
+	if hasTLS(r) {
+		ref = r.settings["tls.options"]
+	}
+	all := []*object{c.find("tls.options", "default", file)}
+	if name, _, _ := strings.Cut(ref, "@"); name != "" && name != "default" {
+		if all = append(all, c.find("tls.options", ref, r.source.provider)); all[1] == nil {
+			cl.refuse(label, "%s may ask clients for a certificate: give the file that defines it with --with", ref)
+			c.closeHost(cl)
+		}
+	}
+	for _, o := range slices.DeleteFunc(all, func(o *object) bool { return o == nil }) {
+		cl.uses(o)
+		for _, key := range sortedKeys(o.settings) {
+			switch {
+			case key == "minversion" && o.settings[key] == "VersionTLS13":
+				cl.guarded, cl.options.MinTLS = true, routeopt.TLS13
+			case slices.Contains([]string{"minversion", "maxversion", "ciphersuites", "curvepreferences", "snistrict", "alpnprotocols",
+				"preferserverciphersuites", "disablesessiontickets"}, key):
+				cl.note(o.label, "the proxy has TLS 1.2 and 1.3 with Go's ciphers")
+			default:
+				cl.refuse(o.label+"."+key, "routes can't ask clients for a certificate")
+				c.closeHost(cl)
+			}
 		}
 	}
 }
 
-func (c *converter) routerSetting(cl *claim, key, value string) {
-	label := cl.router.label + "." + key
-	switch first, _, _ := strings.Cut(key, "."); {
-	case slices.Contains([]string{"rule", "rulesyntax", "priority", "entrypoints", "middlewares", "service", "tls",
-		"tls.certresolver", "tls.passthrough"}, key), first == "observability":
-	case strings.HasPrefix(key, "tls.domains"):
-		cl.note(cl.router.label+".tls.domains", "Shoal orders a certificate for each host of a route")
-	case key == "tls.options":
-		o := c.find("tls.options", value)
-		switch {
-		case o == nil && strings.HasPrefix(value+"@", "default@"):
-		case o == nil:
-			cl.guarded = true
-			cl.fail(label, "%s may ask clients for a certificate: give the file that defines it with --with", value)
-		case slices.ContainsFunc(slices.Collect(maps.Keys(o.settings)), func(k string) bool { return strings.HasPrefix(k, "clientauth") }):
-			cl.guarded = true
-			cl.fail(label, "routes can't ask clients for a certificate")
-		case o.settings["minversion"] == "VersionTLS13":
-			cl.guarded, cl.options.MinTLS = true, routeopt.TLS13
-		default:
-			cl.note(label, "the proxy has TLS 1.2 and 1.3 with Go's ciphers")
-		}
-	default:
-		cl.guarded = true
-		cl.fail(label, "routes have no such setting")
-	}
+// closeHost keeps all routes from a claim's host, because TLS options are chosen before the path is known.
+func (c *converter) closeHost(cl *claim) {
+	all := newClaim(cl.router, match{host: cl.route.Host, hosts: cl.hosts}, math.MaxInt)
+	all.idle, all.guarded, all.failed, all.maybe, all.unplaced = true, true, true, true, cl.unplaced
+	c.claims = append(c.claims, all)
 }
 
 // backend gives a claim the port and the options of its service in Traefik.
 func (c *converter) backend(cl *claim, kind, ref string) {
 	r := cl.router
-	b := c.find(kind, ref)
-	if ref == "" {
-		own := slices.DeleteFunc(c.all(kind), func(o *object) bool { return o.owner != r.owner })
-		if len(own) > 1 {
-			cl.fail(r.label, "it names none of the service's %d backends", len(own))
-			return
-		}
-		b = append(own, &object{owner: r.owner, label: r.label})[0]
+	b, own := c.find(kind, ref, r.source.provider), r.source.backends[kind]
+	switch {
+	case ref == "" && len(own) > 1:
+		cl.refuse(r.label, "it names none of the service's %d backends", len(own))
+		return
+	case ref == "":
+		b = append(own, &object{source: r.source, label: r.label})[0]
 	}
-	if b == nil || strings.HasSuffix(ref, "@file") {
-		cl.fail(r.label+".service", "the file doesn't define %s", ref)
+	if b == nil || b.source.foreign() {
+		cl.fail(r.label+".service", "the file doesn't define %s", cmp.Or(ref, "its service"))
+		cl.service, cl.guarded = "", cl.guarded || b == nil || b.source.service == nil
 		return
 	}
-	if cl.service = b.owner.Name; b.twice {
+	if cl.service = b.source.name(); b.twice {
 		cl.fail(b.label, "several services define it, and a route leads to one")
+	} else {
+		cl.uses(b)
 	}
-	for _, key := range slices.Sorted(maps.Keys(b.settings)) {
-		cl.backendSetting(b, key, b.settings[key])
+	for _, key := range sortedKeys(b.settings) {
+		c.backendSetting(cl, b, key, b.settings[key])
 	}
-	switch {
-	case cl.route.Port != 0 || b.settings["loadbalancer.server.port"] != "":
-	case len(b.owner.Ports) > 0:
-		cl.route.Port = slices.Min(b.owner.Ports)
+	switch ports := b.source.service.Ports; {
+	case b.settings["loadbalancer.server.port"] != "":
+	case len(ports) > 0:
+		cl.route.Port = slices.Min(ports)
+		cl.note(b.label, "no label has the port, so it is the lowest of the file, %d: Traefik takes a lower one of the image", cl.route.Port)
 	default:
-		cl.fail(b.label, "no label has the port: add loadbalancer.server.port")
+		cl.note(b.label, "no label has the port, so a deploy takes the lowest that the image exposes")
 	}
 }
 
-func (cl *claim) backendSetting(b *object, key, value string) {
+func (c *converter) backendSetting(cl *claim, b *object, key, value string) {
 	label, o := b.label+"."+key, &cl.options
 	switch key = strings.TrimPrefix(key, "loadbalancer."); {
 	case key == "server.port":
@@ -228,39 +210,57 @@ func (cl *claim) backendSetting(b *object, key, value string) {
 		cl.lose(label, "the sticky cookie lasts for the session, with SameSite=Lax")
 	case key == "proxyprotocol.version" && value == "2":
 		o.ProxyProtocol = true
+	case key == "serverstransport" && c.plainTransport(value, b.source.provider), key == "server.weight":
+	case strings.HasPrefix(key, "healthcheck.") && b.source.service.Checked:
+		cl.note(b.label+".loadbalancer.healthcheck", "the proxy asks no URL, and follows the service's own healthcheck")
 	case strings.HasPrefix(key, "healthcheck."):
 		cl.lose(b.label+".loadbalancer.healthcheck", "the proxy asks no URL: give the service a healthcheck")
 	case key == "passhostheader":
 		cl.lose(label, "replicas get the client's host: set another with request-header=Host:NAME")
 	default:
-		cl.guarded = true
-		cl.fail(label, "routes have no such setting")
+		cl.refuse(label, "routes have no such setting")
 	}
 }
 
-// streamRouter converts a router of TCP that passes TLS through. Others need a published port.
+// plainTransport reports whether a servers transport only has what the proxy does anyway.
+func (c *converter) plainTransport(ref, from string) bool {
+	o := c.find("http.serverstransports", ref, from)
+	return o != nil && !slices.ContainsFunc(sortedKeys(o.settings), func(key string) bool {
+		return key != "insecureskipverify" && key != "maxidleconnsperhost" && !strings.HasPrefix(key, "forwardingtimeouts.")
+	})
+}
+
+// streamRouter converts a router of TCP that passes TLS through. Others need a published port. They all take connections
+// from the routers of HTTP at their entrypoints.
 func (c *converter) streamRouter(r *object) {
-	if !isTrue(r.settings["tls.passthrough"]) || r.settings["middlewares"] != "" {
-		add(&c.Problems, Remark{r.owner.Name, r.label, "routes are for HTTP and unopened TLS: publish the port instead"})
+	passes := isTrue(r.settings["tls.passthrough"]) && r.settings["middlewares"] == ""
+	if !passes && !r.source.foreign() {
+		c.add(&c.Problems, Remark{r.source.name(), r.label, "routes are for HTTP and unopened TLS: publish the port instead"})
+	}
+	each := func(cl *claim, _ *entry) {
+		if cl.options.Passthrough, cl.priority = true, math.MaxInt; !cl.route.HTTP && cl.route.Host == routing.AnyHost && cl.hosts == nil {
+			cl.priority = math.MinInt
+		}
+		if passes {
+			c.backend(cl, "tcp.services", r.settings["service"])
+		} else {
+			cl.idle, cl.guarded, cl.failed = true, true, true
+		}
+		cl.finish()
+		c.claims = append(c.claims, cl)
+	}
+	if passes {
+		c.placed(r, each)
 		return
 	}
-	for _, cl := range c.newClaims(r) {
-		cl.options.Passthrough = true
-		c.backend(cl, "tcp.services", r.settings["service"])
-		c.finish(cl)
+	all, guessed := c.entriesOf(r)
+	for _, e := range all {
+		// Without TLS it takes only what doesn't begin with TLS.
+		if r.kind == "tcp.routers" && e.door != otherPort && hasTLS(r) == (e.door == securePort) && (hasTLS(r) || !guessed) {
+			for _, cl := range c.newClaims(r) {
+				cl.route.HTTP = e.door == plainPort
+				each(cl, e)
+			}
+		}
 	}
-}
-
-// finish checks a claim's route as the managers will.
-func (c *converter) finish(cl *claim) {
-	if o := &cl.options; o.Redirects() { // the others only concern replicas
-		o.StripPrefix, o.AddPrefix, o.RequestHeaders, o.Compress, o.CORS = "", "", nil, false, nil
-	}
-	cl.route.Options = cl.options.String()
-	if r, err := cl.route.Canonical(); err == nil {
-		cl.route = r
-	} else if !cl.failed {
-		cl.fail(cl.router.label, "%v", err)
-	}
-	c.claims = append(c.claims, cl)
 }

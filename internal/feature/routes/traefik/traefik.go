@@ -1,11 +1,12 @@
 // Package traefik turns the labels of Traefik 2 and 3 into routes. It is pure.
 //
-// It never returns a route that is more open than the labels. A router that can't be expressed is left out, and so is
-// each route that would get that router's requests without its protection.
+// It never returns a route that is more open than Traefik. It reads Traefik's own settings (static.go), and the objects that
+// its providers have (objects.go). Each router becomes claims for a host, a path and an entrypoint (router.go). What isn't
+// understood on the way leaves the claim out. overlap.go then compares who gets each kind of request, in Traefik and by the
+// routes, and leaves out the routes that differ.
 package traefik
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,22 +17,28 @@ import (
 
 // Service is a service of a stack file.
 type Service struct {
-	Name   string
-	Labels map[string]string
-	Ports  []uint16 // that its containers expose
+	Name            string
+	Labels          map[string]string // of the service, which Traefik reads in a swarm
+	ContainerLabels map[string]string
+	Ports           []uint16 // that the file exposes or publishes
+	Checked         bool     // it has a health check
+	Foreign         bool     // it is of another stack, and gets no routes
 }
 
-// Input is what to convert.
+// Input is what to convert. The zero value is empty.
 type Input struct {
 	Services []Service
-	// Shared has further definitions of middlewares and TLS options, in the form of labels.
-	Shared map[string]string
-	// Entrypoints tells for further entrypoints whether they have TLS.
+	// Entrypoints tells for entrypoints of port 80 or 443 whether they are for HTTPS.
 	Entrypoints map[string]bool
-	Secrets     []string // that the stack file defines
+
+	secrets []string // that the stack file defines
+	proxies []proxyService
+	static  *settings  // nil: Traefik's own settings aren't known
+	dynamic []settings // the files of the provider file
+	unread  []Remark   // what may reach any router, and can't be read
 }
 
-// Remark is about a label, or about all labels with that beginning.
+// Remark is about a label or a setting, or about all with that beginning.
 type Remark struct{ Service, Label, Text string }
 
 func (r Remark) String() string {
@@ -43,104 +50,51 @@ func (r Remark) String() string {
 
 // Result has the routes that equal the labels, unless it has Problems.
 type Result struct {
-	Routes   map[string][]spec.Route // by service
+	Routes   map[string][]spec.Route // by service; one without a port and without a redirect takes its image's
 	Logins   map[string]string       // the content of each secret that the routes need, by name
 	Files    map[string]string       // the same for those that Traefik reads from a file: its path
 	Problems []Remark                // labels that aren't expressed
 	Notes    []Remark                // differences, and what is left to do
 }
 
-// object is a router, a service or a middleware of Traefik.
-type object struct {
-	owner    *Service // nil: it is shared
-	label    string   // what its labels begin with
-	name     string
-	settings map[string]string // by the rest of the label, in lower case
-	twice    bool              // two services define it, and don't agree, or would share a route
-}
-
 // converter has the state of one call of Convert.
 type converter struct {
 	Input
 	Result
-	objects map[string]map[string]*object // by kind, like http.routers, and by name
+	proxy   proxy
+	objects map[objectKey]*object
+	ordered []*object
+	own     map[string]bool // names of the services that get routes
 	claims  []*claim
+	users   map[string]string // what each secret of basic auth stands for, by its name
+	said    map[Remark]bool
 }
 
 // Convert returns the routes for the labels of some services.
 func Convert(in Input) Result {
-	c := &converter{Input: in, objects: map[string]map[string]*object{}, Result: Result{
-		Routes: map[string][]spec.Route{}, Logins: map[string]string{}, Files: map[string]string{},
-	}}
-	for i := range in.Services {
-		c.read(&in.Services[i], in.Services[i].Labels)
+	c := &converter{Input: in, objects: map[objectKey]*object{}, own: map[string]bool{}, said: map[Remark]bool{},
+		users: map[string]string{}, Result: Result{
+			Routes: map[string][]spec.Route{}, Logins: map[string]string{}, Files: map[string]string{},
+		}}
+	c.readProxy()
+	for i, s := range in.Services {
+		c.own[s.Name] = c.own[s.Name] || !s.Foreign
+		c.readService(&in.Services[i])
 	}
-	c.read(nil, in.Shared)
-	for _, r := range c.all("http.routers") {
-		c.httpRouter(r)
+	for _, file := range in.dynamic {
+		c.readFile(file)
 	}
-	for _, kind := range []string{"tcp.routers", "udp.routers"} {
-		for _, r := range c.all(kind) {
-			c.streamRouter(r)
+	for _, o := range c.ordered {
+		switch o.kind {
+		case "http.routers":
+			c.httpRouter(o)
+		case "tcp.routers", "udp.routers":
+			c.streamRouter(o)
 		}
 	}
 	c.settle()
 	c.collect()
 	return c.Result
-}
-
-func (c *converter) all(kind string) []*object {
-	return slices.SortedFunc(maps.Values(c.objects[kind]), func(a, b *object) int { return cmp.Compare(a.name, b.name) })
-}
-
-// find returns the object that a reference like auth@file names, or nil.
-func (c *converter) find(kind, ref string) *object {
-	name, _, _ := strings.Cut(strings.ToLower(strings.TrimSpace(ref)), "@")
-	return c.objects[kind][name]
-}
-
-// read sorts labels into objects.
-func (c *converter) read(s *Service, labels map[string]string) {
-	for key, value := range labels {
-		if strings.EqualFold(key, "traefik.enable") && !isTrue(value) && isBool(value) {
-			return
-		}
-	}
-	for _, label := range slices.Sorted(maps.Keys(labels)) {
-		words := strings.SplitN(strings.ToLower(label), ".", 5)
-		if words[0] != "traefik" || len(words) == 1 {
-			continue
-		}
-		if len(words) == 5 && slices.Contains([]string{"http", "tcp", "udp", "tls"}, words[1]) {
-			c.set(s, words, strings.TrimSpace(labels[label]))
-		} else if s != nil && !slices.Contains([]string{"enable", "docker", "swarm", "tags"}, words[1]) &&
-			!strings.HasPrefix(words[1], "constraint") {
-			c.Problems = append(c.Problems, Remark{s.Name, label, "it is no label of Traefik 2 or 3"})
-		}
-	}
-}
-
-func (c *converter) set(s *Service, words []string, value string) {
-	kind, name := words[1]+"."+words[2], words[3]
-	if s == nil && words[2] != "middlewares" && kind != "tls.options" {
-		return
-	}
-	if c.objects[kind] == nil {
-		c.objects[kind] = map[string]*object{}
-	}
-	o := c.objects[kind][name]
-	if o == nil {
-		o = &object{owner: s, label: strings.Join(words[:4], "."), name: name, settings: map[string]string{}}
-		c.objects[kind][name] = o
-	}
-	old, has := o.settings[words[4]]
-	switch {
-	case s == nil && o.owner != nil: // the file's own definition counts
-		return
-	case o.owner != s && (words[2] == "services" || has && old != value):
-		o.twice = true
-	}
-	o.settings[words[4]] = value
 }
 
 func isTrue(value string) bool {
@@ -161,35 +115,42 @@ func list(value string) (items []string) {
 	return items
 }
 
-func add(remarks *[]Remark, r Remark) {
-	if !slices.Contains(*remarks, r) {
-		*remarks = append(*remarks, r)
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+func (c *converter) add(to *[]Remark, remarks ...Remark) {
+	for _, r := range remarks {
+		if !c.said[r] {
+			c.said[r], *to = true, append(*to, r)
+		}
 	}
 }
 
 // collect fills the result with the claims that are left.
 func (c *converter) collect() {
-	for _, cl := range c.claims {
-		for _, r := range cl.problems {
-			add(&c.Problems, r)
+	wanted, added := false, map[string]bool{}
+	addRoute := func(service string, r spec.Route) {
+		if !added[r.Name()] {
+			added[r.Name()], c.Routes[service] = true, append(c.Routes[service], r)
 		}
-		if cl.failed || cl.covered {
+	}
+	for _, cl := range c.claims {
+		if cl.idle {
 			continue
 		}
-		for _, r := range cl.notes {
-			add(&c.Notes, r)
+		wanted = true
+		if c.add(&c.Problems, cl.problems...); cl.failed || len(c.proxy.doubts) > 0 {
+			continue
 		}
-		c.addRoute(cl.service, cl.route)
+		c.add(&c.Notes, cl.notes...)
+		addRoute(cl.service, cl.route)
 		maps.Copy(c.Logins, cl.logins)
 		maps.Copy(c.Files, cl.files)
 		if cl.auth.service != "" {
-			c.addRoute(cl.auth.service, cl.auth.route)
+			addRoute(cl.auth.service, cl.auth.route)
 		}
 	}
-}
-
-func (c *converter) addRoute(service string, r spec.Route) {
-	if !slices.ContainsFunc(c.Routes[service], func(o spec.Route) bool { return o.Name() == r.Name() }) {
-		c.Routes[service] = append(c.Routes[service], r)
+	if wanted {
+		c.add(&c.Problems, c.proxy.doubts...)
+		c.add(&c.Notes, c.proxy.notes...)
 	}
 }

@@ -165,7 +165,7 @@ Their sockets would give a task control of the cluster or the node.`,
 	f.StringVar(&runDir, "run-dir", "/run/shoal", "directory for runtime state, cleared on reboot")
 	f.StringArrayVar(&hidden, "hide", nil, "directory that appears empty to the node's tasks (repeatable)")
 	f.StringVar(&cfg.NodeName, "node-name", "", "name of the node when it joins a cluster (default: the host name); rename it later with 'shoal node update --name'")
-	f.StringVar(&cfg.AdvertiseAddr, "advertise-addr", "", "default for --advertise-addr of 'shoal init' and 'shoal join'")
+	f.StringVar(&cfg.AdvertiseAddr, "advertise-addr", "", "default for --advertise-addr of 'shoal init' and 'shoal join'; in a mesh also the node's new public address")
 	f.StringVar(&cfg.Addresses.Command, "address-command", "",
 		"program that moves a floating address with --announce command to this node; "+
 			"its arguments are the address's name and IP addresses (default: the node holds no such address)")

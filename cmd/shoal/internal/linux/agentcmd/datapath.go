@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent"
 	"github.com/shoalnet/shoal/fastpath/tc"
+	plaintcphost "github.com/shoalnet/shoal/internal/feature/plaintcp/host"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/vip"
 	"github.com/shoalnet/shoal/vip/ipvs"
@@ -51,14 +52,22 @@ func pickFastPath(cfg *agent.Config, want string, notices *nl.Notices) (end func
 			reason += "; no balancing in sockets: " + oneLine(err)
 		}
 	}
+	cards := func() []string { return cfg.UnderlayDevices() } // the caller sets that later
 	fast := tc.New(parts)
-	fast.SendBy(func() []string { return cfg.UnderlayDevices() }) // the caller sets that later
+	fast.SendBy(cards)
 	cfg.FastPath, cfg.FastPathReason = fast, reason
-	if parts.Sockets == nil {
+	if !parts.Bypass {
 		return fast.Close
 	}
+	plain := plaintcphost.New(plaintcphost.Config{Instance: cfg.Instance, Cards: cards, Notices: notices})
+	cfg.PlainTCP = plain
+	// The fast path ends first, so that it gives no packets to devices that are going.
+	both := func() error { return errors.Join(fast.Close(), plain.Close()) }
+	if parts.Sockets == nil {
+		return both
+	}
 	cfg.Sockets = parts.Sockets
-	return func() error { return errors.Join(parts.Sockets.Close(), fast.Close()) }
+	return func() error { return errors.Join(parts.Sockets.Close(), both()) }
 }
 
 // pickDataPath chooses the VIP data path, and says why.

@@ -77,6 +77,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 		cfg.WireGuard, cfg.WireGuardInstalled, cfg.Unheard = dp.ProbeWireGuard, dp.WireGuardInstalled, dp.Unheard
 		cfg.WireGuardKind = dp.WireGuardKind
 	}
+	cfg.Taps = &vxlan.Taps{}
 	cfg.OpenProber = func(netns string) (agent.Prober, error) { return vxlan.OpenProber(netns) }
 	if err := ingressnft.Probe(); err != nil {
 		return err

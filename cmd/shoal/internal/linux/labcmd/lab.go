@@ -77,7 +77,7 @@ func labUp(c *cli.Env, name *string) *cobra.Command {
 	f.StringArrayVar(&o.AgentArgs, "agent-arg", nil, "additional argument for every agent, like --agent-arg=--gossip-port=7947 (repeatable)")
 	f.IntVar(&o.MTU, "mtu", 1500, "MTU of the network between the nodes, in bytes")
 	f.StringVar(&o.IP, "ip", lab.IPv4, "IP version of the network between the nodes: ipv4, ipv6 or dual")
-	f.StringVar(&o.Cards, "cards", lab.CardsVeth, "the nodes' network cards: veth, or virtio to compute and check checksums, and offload no tunnels")
+	f.StringVar(&o.Cards, "cards", lab.CardsVeth, "the nodes' network cards: veth; cloud to offload no tunnels; virtio to offload nothing, and check checksums")
 	f.BoolVar(&o.Public, "public", false, "give the network between the nodes public addresses, from 203.0.113.0/24 and 2001:db8:113::/64")
 	f.BoolVar(&o.Mesh, "mesh", false, "create the cluster with the mesh, so that nodes behind a NAT can join")
 	f.StringArrayVar(&sites, "site", nil, "put nodes behind a router, like name=home,nodes=2+3; further keys: nat=keep|plain|random|open, range=CIDR, mtu=1492, udp=off, icmp=off, delay=50ms (each way), jitter=10ms, loss=1% (repeatable)")
@@ -85,7 +85,8 @@ func labUp(c *cli.Env, name *string) *cobra.Command {
 	f.BoolVar(&o.NoInit, "no-init", false, "start the agents, but don't create a cluster")
 	f.BoolVarP(&quiet, "quiet", "q", false, "suppress output")
 	_ = cmd.RegisterFlagCompletionFunc("ip", cobra.FixedCompletions([]string{lab.IPv4, lab.IPv6, lab.Dual}, cobra.ShellCompDirectiveNoFileComp))
-	_ = cmd.RegisterFlagCompletionFunc("cards", cobra.FixedCompletions([]string{lab.CardsVeth, lab.CardsVirtio}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("cards", cobra.FixedCompletions([]string{lab.CardsVeth, lab.CardsCloud, lab.CardsVirtio},
+		cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("data-path", cobra.FixedCompletions(agentcmd.DataPaths, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("log-level", cobra.FixedCompletions([]string{"debug", "info", "warn", "error"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd

@@ -66,12 +66,12 @@ services:
         {parallelism: 7, delay: 7s, monitor: 8s, max_failure_ratio: 0.5, failure_action: continue, order: start-first}
       rollback_config: *policy
       x-shoal: {lb: hash, affinity: client-ip, weight-label: node.labels.w, prefer: node, on-missing-volume: empty,
-        egress: public, publish: ["public:8443:8443"]}
+        auto-rebalance: true, egress: public, publish: ["public:8443:8443"]}
   alone:
     image: plain
     deploy: {x-shoal: {single-writer: true, writer-lease: 7s, stable-addresses: true}}
   outside:
-    deploy: {x-shoal: {backends: ["192.0.2.7:5432"]}}
+    deploy: {x-shoal: {backends: ["192.0.2.7:5432"], backend-check: none, backend-constraints: [node.role==worker]}}
 networks: {app: {}}
 volumes: {data: {driver: local, driver_opts: {type: tmpfs, device: tmpfs}}}
 secrets: {pw: {external: true}}
