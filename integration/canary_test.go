@@ -171,6 +171,10 @@ func TestCanaryAuto(t *testing.T) {
 	s.says("shoal svc inspect --pretty web", "rolled_back", "refused or reset")
 	s.fails("node1", "nothing to roll back", "shoal svc rollback web")
 	s.fails("node1", "canary rolled back: failed replicas", "shoal svc update -q --canary-auto 1h web -- false")
+	s.underLoad(func() {
+		s.fails("node1", "it has answered no connection", "shoal svc update -q --canary 20%% --canary-auto 5s --stop-grace-period 1s web -- "+
+			"python3 -c 'import socket, time; s = socket.create_server((\"\", 80), backlog=4000); time.sleep(999)'")
+	})
 
 	// Without --canary-auto, it stays for a person to decide.
 	s.fails("node1", "doesn't get its share", "shoal svc update -q --canary 50%% web -- false")

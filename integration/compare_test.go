@@ -29,9 +29,7 @@ func TestFastPathChangesOnlySpeed(t *testing.T) {
 	if inVM {
 		long(t)
 	}
-	if err := tc.Probe(); err != nil && !inVM { // a guest has it, once an agent has loaded conntrack
-		t.Skipf("the kernel has no fast path: %v", err)
-	}
+	needFastPath(t)
 	t.Parallel()
 	compareFastPath(t, "tw", "auto")
 }
@@ -63,6 +61,7 @@ func compareFastPath(t *testing.T, prefix, path string) {
 			p.compareSockets()
 			p.compareDatagrams()
 			p.compareStreams()
+			p.compareBusy()
 			p.compareConntrack()
 			p.compareRules()
 			p.inUse()
@@ -141,20 +140,25 @@ const (
 )
 
 func newTwin(t *testing.T, prefix, path string) *twin {
-	s := own(t, prefix+path[:1], lab.Options{Nodes: 2, AgentArgs: []string{"--fast-path=" + path}})
+	w := twinOf(own(t, prefix+path[:1], lab.Options{Nodes: 2, AgentArgs: []string{"--fast-path=" + path}}), path)
+	for _, n := range w.NodeList {
+		w.deliverInBatches(n, w.outsideNetns())
+	}
+	for _, r := range w.routes {
+		w.eventually(slow(30*time.Second), func() error { return w.greet(r) })
+	}
+	return w
+}
+
+// twinOf starts the tasks and servers of a twin in a lab.
+func twinOf(s site, path string) *twin {
 	w := &twin{site: s, path: path, listeners: map[string]*net.TCPListener{}}
 	s.ok("node1", "shoal net create --subnet 10.83.0.0/24 --subnet fd83::/64 app")
 	s.whoami("web", 1, fmt.Sprintf("--network app --constraint node.name==node2 -p %d:%d -p %[1]d:%d/udp", twinPublished, twinPort))
 	s.ok("node1", "shoal run -d --name client --node node1 --network app -- sleep 1d")
 	s.ok("node1", "shoal run -d --name near --node node1 --network app -- sleep 1d")
 
-	netns := func(node, name string) string {
-		all, err := nl.List("shoal-" + s.Name + "-" + node + "-task-" + name)
-		if err != nil || len(all) != 1 {
-			t.Fatalf("namespaces of task %s: %v %v", name, all, err)
-		}
-		return all[0]
-	}
+	netns := w.taskNetns
 	var names []string
 	at := func(name, addr string) netip.AddrPort {
 		addr, _, _ = strings.Cut(addr, "/")
@@ -180,19 +184,30 @@ func newTwin(t *testing.T, prefix, path string) *twin {
 	w.names = strings.NewReplacer(names...)
 	for i, n := range s.NodeList {
 		w.hosts[i], w.networks[i] = n.Netns, s.ovns(n.Name, "app")
-		w.deliverInBatches(n, outside)
 	}
 	for _, r := range w.routes {
-		if w.listeners[r.server] == nil {
-			w.inside(r.server, func() (err error) {
-				w.listeners[r.server], err = net.ListenTCP("tcp", &net.TCPAddr{Port: twinPort})
-				return err
-			})
-			t.Cleanup(func() { _ = w.listeners[r.server].Close() })
-		}
-		s.eventually(slow(30*time.Second), func() error { return w.greet(r) })
+		w.listen(r.server)
 	}
 	return w
+}
+
+func (w *twin) taskNetns(node, name string) string {
+	all, err := nl.List("shoal-" + w.Name + "-" + node + "-task-" + name)
+	if err != nil || len(all) != 1 {
+		w.Fatalf("namespaces of task %s: %v %v", name, all, err)
+	}
+	return all[0]
+}
+
+// listen gives a namespace its listener.
+func (w *twin) listen(netns string) {
+	if w.listeners[netns] == nil {
+		w.inside(netns, func() (err error) {
+			w.listeners[netns], err = net.ListenTCP("tcp", &net.TCPAddr{Port: twinPort})
+			return err
+		})
+		w.Cleanup(func() { _ = w.listeners[netns].Close() })
+	}
 }
 
 func (w *twin) inside(netns string, do func() error) {

@@ -208,7 +208,7 @@ func TestFailoverOnRealSwitches(t *testing.T) {
 // TestPublicLinkWithItsOwnRouter follows doctor's advice on a node that routes by source.
 func TestPublicLinkWithItsOwnRouter(t *testing.T) {
 	long(t)
-	s := own(t, "ownlink", lab.Options{Nodes: 1})
+	s := own(t, "ownlink", lab.Options{Nodes: 2, Managers: 1})
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 1, "--network app --publish 8080:80")
 	// The client is behind the node's second router. The lab's own router doesn't know it.
@@ -235,4 +235,22 @@ func TestPublicLinkWithItsOwnRouter(t *testing.T) {
 	if r := s.on("node1", "shoal", "doctor"); r.code != 0 {
 		t.Errorf("after the advice: %s", r.out)
 	}
+}
+
+// TestRouteTakesTheImagesPort deploys the routes of labels without a port.
+func TestRouteTakesTheImagesPort(t *testing.T) {
+	long(t)
+	s := withStackImage(t, own(t, "imageport", lab.Options{Nodes: 1, Containers: true}))
+	exposed := map[string]any{"81/tcp": struct{}{}, "80/tcp": struct{}{}, "53/udp": struct{}{}}
+	s.ok("node1", "shoal image load -i %s", build(t, "amd64", map[string]string{"whoami": bin + "/whoami"},
+		map[string]any{"Entrypoint": []string{"/whoami"}, "ExposedPorts": exposed}).archive(t, "web:1"))
+	s.inStack("shop", func(f stackFile) {
+		labels := f.file("labels.yml", `services: {web: {image: "web:1", labels: [traefik.http.routers.a.rule=PathPrefix("/"), traefik.http.routers.a.entrypoints=web]}}`)
+		f.file("stack.yml", f.ok("node1", "shoal route convert -c %s", labels))
+		f.deploy("-c "+labels, 0)
+		f.sees(f.underlayNetns(), f.addrOf("node1")+":80", "")
+		f.deploy("-c "+labels, 0, "Nothing has changed")
+		f.file("labels.yml", `services: {web: {image: "box:1"}}`)
+		f.deploy("-c "+labels, 1, "which exposes none")
+	})
 }

@@ -1,7 +1,9 @@
 package integration
 
 import (
+	"bufio"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -323,4 +326,78 @@ nsenter --net=/run/netns/shoal-%[3]s-underlay ip route replace $2 via 172.30.0.$
 	if got := s.outsideOK("ip route show %s", addr); !strings.Contains(got, "via 172.30.0.1 ") {
 		t.Errorf("the route after the holder's death: %s", got)
 	}
+}
+
+// TestAddressKeepsConnectionsOfAFormerHolder restarts the agents after a move, and then moves them into the mesh.
+func TestAddressKeepsConnectionsOfAFormerHolder(t *testing.T) {
+	long(t)
+	t.Parallel()
+	s := own(t, "former", lab.Options{Nodes: 3, Managers: 1})
+	s.ok("node1", "shoal svc create --name web --mode global --publish 9000:9000 -- %s/whoami", bin)
+	s.ok("node1", "shoal address create public %s", held4)
+	s.ok("node1", "shoal address move public node2")
+	conn, err := nl.Dial(t.Context(), s.underlayNetns(), "tcp", netip.MustParseAddrPort(held4+":9000"))
+	s.must(err)
+	defer conn.Close()
+	in := bufio.NewReader(conn)
+	talk := func(step string) {
+		t.Helper()
+		for range 20 {
+			s.must(conn.SetDeadline(time.Now().Add(slow(20 * time.Second))))
+			_, _ = fmt.Fprintln(conn, step) // the read fails, too
+			if _, err := in.ReadString('\n'); err != nil {
+				t.Fatalf("after %s: %v", step, err)
+			}
+		}
+	}
+	talk("the start")
+	s.ok("node1", "shoal address move public node3")
+	talk("the move")
+	for _, node := range []string{"node2", "node3"} {
+		s.must(s.KillAgent(node))
+		s.startAgent(node)
+		talk("a restart of " + node)
+		s.allStandBy("node1")
+		talk("the return of " + node)
+	}
+	s.ok("node1", "shoal cluster update --mesh")
+	s.allStandBy("node1")
+	talk("the move into the mesh")
+}
+
+// TestAddressAtASlowProviderThatTranslates has a provider that needs longer than the default time for a move, and that
+// translates the address to the node's own.
+func TestAddressAtASlowProviderThatTranslates(t *testing.T) {
+	long(t)
+	t.Parallel()
+	const addr = "198.51.100.7"
+	dir := t.TempDir()
+	program := filepath.Join(dir, "move")
+	script := fmt.Sprintf(`#!/bin/sh -e
+own=172.30.0.${SHOAL_NODE_NAME#node}
+echo SHOAL_LOCAL_ADDRESS=$own
+[ ! -e %s/slow ] || sleep 23
+nsenter --net=/run/netns/shoal-%s-underlay nft "table ip cloud; delete table ip cloud;
+  table ip cloud { chain c { type nat hook output priority -100; ip daddr $2 dnat to $own; }; }"
+`, dir, labName("cloud"))
+	if err := os.WriteFile(program, []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	s := own(t, "cloud", lab.Options{Nodes: 2, Managers: 1, AgentArgs: []string{"--address-command", program}})
+	s.outsideOK("ip route add %s dev br0", addr)
+	s.ok("node1", "shoal address create --announce command --command-timeout 1m public %s", addr)
+	s.ok("node1", "shoal address move public node1")
+	s.ok("node1", "shoal net create app")
+	s.whoami("web", 1, "--network app --publish public:9090:80 --route http://*:80,address=public --egress public")
+	v := s.visit(addr+":9090", addr+":80")
+	s.serveWhoami(s.underlayNetns(), "-http", ":8000", "-udp", "", "-tcp", "")
+	leaves := func(from string) { s.sees(casting{s}.netns(office{s}.only("web").Name), "172.30.0.254:8000", from) }
+	leaves("172.30.0.1")
+	s.must(os.WriteFile(filepath.Join(dir, "slow"), nil, 0o600))
+	s.ok("node1", "shoal address move public node2")
+	s.restartAgent("node2")
+	s.allStandBy("node1")
+	v.lostNothing("a slow move, and a restart")
+	leaves("172.30.0.2")
+	s.isRefused(s.underlayNetns(), "172.30.0.1:9090")
 }

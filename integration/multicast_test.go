@@ -142,7 +142,14 @@ func (s casting) groups() {
 		node2, node3 := s.capture("node2"), s.capture("node3")
 		text := "a datagram for " + to
 		copies := s.delivers(sender, text, members...)
-		if two, three := node2(text), node3(text); three != 0 || two != 1 && !inVM || two != 0 && inVM {
+		one, flooded := 1, 0
+		if inVM { // the guest's network is encrypted
+			one = 0
+		}
+		if strings.HasSuffix(to, ":5353") { // every node gets mDNS
+			flooded = one
+		}
+		if two, three := node2(text), node3(text); three != flooded || two != one {
 			s.Errorf("%s: the node with two members got %d readable packets, and the one without %d", to, two, three)
 		}
 		for _, d := range copies {

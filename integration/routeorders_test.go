@@ -122,8 +122,22 @@ func TestDNSChallenges(t *testing.T) {
 	s.eventually(slow(time.Minute), func() error { _, err := s.serialAt(1, "any.shop.org", p.root()); return err })
 	s.fails("node1", "in use", "shoal secret rm tsig")
 
-	s.ok("node1", "shoal route config --dns-provider command --dns-server %s --dns-secret token --challenge dns", server)
-	s.ok("node1", "shoal svc update --route-add www.shop.org:80 shop")
+	// The CA can't reach an inner host, and needn't.
+	orders := p.finished.Load()
+	if r := s.on("node1", words("shoal svc update --route-add inner.shop.org:80 shop")...); r.code != 0 || strings.Contains(r.err, "warning") {
+		t.Errorf("a host below the wildcard: %+v", r)
+	}
+	wildcard := s.awaitServed("inner.shop.org", p.root(), 1)
+	s.says("shoal route inspect inner.shop.org", `"wildcard": "*.shop.org"`, wildcard)
+	s.ok("node1", "shoal route renew inner.shop.org")
+	if s.awaitServed("inner.shop.org", p.root(), 1) == wildcard || p.finished.Load() != orders+1 {
+		t.Errorf("the renewal has made %d orders, or the host keeps the old certificate", p.finished.Load()-orders)
+	}
+
+	s.ok("node1", "shoal route config --dns-provider command --dns-resolver %s --dns-secret token --challenge dns", server)
+	s.ok("node1", "shoal svc update --route-rm *.shop.org --route-add www.shop.org:80 shop")
+	s.awaitCertificate("node1", "www.shop.org", func(c hostCertificate) bool { return c.State == "valid" && p.finished.Load() == orders+3 })
+	s.awaitCertificate("node1", "inner.shop.org", func(c hostCertificate) bool { return c.State == "valid" })
 	s.awaitServed("www.shop.org", p.root(), 1)
 	if left := s.outsideOK("dig +short @%s _acme-challenge.shop.org TXT proof.shop.org TXT", server); left != "" {
 		t.Errorf("records are left: %s", left)

@@ -161,8 +161,16 @@ func TestUpgrade(t *testing.T) {
 			return nil
 		case s.levels("node3").NodeID:
 			s.fails("node1", older, "shoal secret create key /etc/hostname")
+			// A leader that is back at once would get its office again.
+			s.endAgent("node3", slow(20*time.Second))
+			s.eventually(slow(30*time.Second), func() error {
+				if now := s.levels("node1").Leader; now == "" || now == l.Leader {
+					return fmt.Errorf("node1 has the leader %q", now)
+				}
+				return nil
+			})
 			s.install(old)
-			s.restart("node3")
+			s.startAgent("node3")
 			s.install(now)
 		}
 		return fmt.Errorf("node1 and node2 do not lead")

@@ -170,11 +170,11 @@ declare -A topics=(
   [containers]='backup container examples image inside isolation outlive ownnet registry volume volumemove'
   [data]='data datamembers dataunpinned stableclusters'
   [docker]='differential docker dockernode dockerterminal'
-  [faults]='calm chaos files large names readdress service'
-  [network]='attack causes compare encrypted encryptlater fastpath firewalladvice flood multicast offload outside scenes sceneupgrade sockets stable'
+  [faults]='calm chaos files large names quiet readdress service'
+  [network]='attack causes compare encrypted encryptlater fastpath firewalladvice flood multicast offload outside plaintcp scenes sceneupgrade sockets stable'
   [routes]='canary proxy routecerts routeorders'
-  [door]='door'
-  [mesh]='distance mesh meshcopy meshguest meshupgrade power'
+  [door]='door login'
+  [mesh]='distance mesh meshcopy meshguest meshhome meshupgrade power'
   [nat]='meshchaos'
 )
 
@@ -279,6 +279,7 @@ suite_vm-long() {
     rest)
       slow guests vm-long \
         'integration:TestLimits TestContainersInGuest TestMulticast TestBackendsOutside TestLANInGuest TestMeshInKernel' \
+        'integration:TestLANAtHome TestMeshAtHome TestAddressAtASlowProviderThatTranslates' \
         'fastpath/tc:TestOnePortAgain TestResets TestSockets TestReplicaIsGone TestReplicaGoesWhileConnecting:^(busy|at_once|other=1)$' \
         -- \
         'vip/ipvs' \
@@ -299,7 +300,7 @@ suite_kernels() {
     for part in ${parts:-cluster fast rest}; do case $part in
       cluster) # TestFullConntrack changes a limit of its machine, and so comes last.
         slow guests "kernel-$kernel" \
-          'integration:TestDefaults' 'integration:TestFullConntrack' -- 'integration:TestFastPathChangesOnlySpeed';;
+          'integration:TestDefaults' 'integration:TestPlainTCP' 'integration:TestFullConntrack' -- 'integration:TestFastPathChangesOnlySpeed';;
       fast) slow guests "kernel-$kernel" 'fastpath/tc:Test[A-P].*' -- 'fastpath/tc:Test[^A-P].*';;
       rest)
         slow guests "kernel-$kernel" 'vip/ipvs' 'overlay/vxlan:TestKernelConforms TestDropsAreCounted TestEncrypted TestConverted TestSourceChanges' -- \

@@ -49,7 +49,7 @@ func (w *world) serveOutside(ctx context.Context) (stop func(), err error) {
 				wg.Go(func() {
 					defer c.Close()
 					_ = c.SetDeadline(time.Now().Add(scaled(requestTime)))
-					if line, err := bufio.NewReader(c).ReadString('\n'); err == nil { // the agents' checks send none
+					if line, err := bufio.NewReader(c).ReadString('\n'); err == nil { // older agents' checks send none
 						fmt.Fprint(c, at, " ", line)
 					}
 				})
@@ -67,7 +67,10 @@ func (w *world) probeBackends(ctx context.Context, l lists) error {
 		for _, at := range outsideServers {
 			args = append(args, "--backend", at.String())
 		}
-		w.shoal(ctx, args...)
+		// The workers then go through the managers. A cluster below that feature level refuses the flag.
+		if w.shoal(ctx, append(args, "--backend-constraint", "node.role==manager")...) != done {
+			w.shoal(ctx, args...)
+		}
 		return errors.New("the service with backends was made") // and is in the next lists
 	}
 	vip, err := netip.ParseAddr(l.outside.VIPs[0].Addrs[0])

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/testkit/starve"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -67,6 +68,7 @@ var kinds = []kind{
 	{name: "kill-agent", do: (*world).killAgent},
 	{name: "power-loss", do: (*world).powerLoss},
 	{name: "stop-agent", do: (*world).stopAgent},
+	{name: "starve-agent", do: (*world).starveAgent},
 	{name: "partition", do: (*world).partition},
 	{name: "kill-program", do: (*world).killProgram},
 	{name: "kill-shim", do: (*world).killShim},
@@ -74,6 +76,7 @@ var kinds = []kind{
 	{name: "full-disk", do: (*world).fullDisk},
 	{name: "loss", do: (*world).loss},
 	{name: "data-path", do: (*world).dataPath, labs: noMesh},
+	{name: "plain-tcp", do: (*world).cutPlainTCP, labs: noMesh},
 	{name: "mtu", do: (*world).smallerMTU},
 	{name: "address", do: (*world).otherAddress},
 	{name: "silent-resolver", do: (*world).silentResolver},
@@ -252,6 +255,24 @@ func (w *world) fell(ctx context.Context, n string, whole bool) (*fault, error) 
 	kctx, cancel := context.WithTimeout(ctx, scaled(30*time.Second))
 	defer cancel()
 	return f, w.lab.PowerCut(kctx, n)
+}
+
+// starveAgent leaves an agent so little CPU that it answers late.
+func (w *world) starveAgent(context.Context) (*fault, error) {
+	n, err := w.victim()
+	if err != nil {
+		return nil, err
+	}
+	pid, _, _ := w.node(n)
+	lift, err := starve.Limit(pid, 0.02)
+	if errors.Is(err, starve.ErrNoGroups) {
+		w.say("  no fault: %v", err)
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	w.say("  fault: %s's agent has 2 %% of a core", n)
+	return &fault{nodes: []string{n}, mute: true, heal: func(context.Context) error { return lift() }}, nil
 }
 
 func (w *world) stopAgent(context.Context) (*fault, error) {

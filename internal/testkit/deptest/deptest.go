@@ -67,7 +67,7 @@ var Rules = slices.Concat(byFolder(), []Rule{
 		"./internal/feature/routes/onleader/dnschallenge"}, Why: "dns hides miekg/dns"},
 	{From: "...", To: "github.com/mholt/acmez/v3/acme", Except: []string{"./internal/feature/routes/onleader/routecerts"},
 		Why: "only the leader orders certificates"},
-	{From: "...", To: "github.com/hashicorp/raft", Except: []string{"./control"}, Why: "control hides raft"},
+	{From: "...", To: "github.com/hashicorp/raft", Except: []string{"./control", "./control/internal/rafttimers"}, Why: "control hides raft"},
 	{From: "...", To: "crypto/tls", Except: []string{"./peer", "./ui", "./internal/feature/routes/certpem", "./internal/feature/routes/server",
 		"./internal/feature/routes/onleader/routecerts",
 		"./internal/testkit/chaos", "./cmd/shoal/internal/contexts"}, // contexts: for HTTPS proxies, and as Docker's client
@@ -78,7 +78,8 @@ var Rules = slices.Concat(byFolder(), []Rule{
 	{From: "...", To: "github.com/mdlayher/packet", Except: []string{"./internal/feature/floating/announce/host"},
 		Why: "only announce/host opens packet sockets"},
 	{From: "...", To: "github.com/moby/ipvs", Except: []string{"./vip/ipvs"}, Why: "vip/ipvs hides moby/ipvs and what it lacks"},
-	{From: "...", To: "github.com/cilium/ebpf", Except: []string{"./fastpath/tc"}, Why: "programs in the kernel are fastpath/tc's"},
+	{From: "...", To: "github.com/cilium/ebpf", Except: []string{"./fastpath/tc", feature + "plaintcp/host"},
+		Why: "only these packages have programs in the kernel"},
 	{From: "...", To: "github.com/vishvananda/netlink", Except: kernel, Why: "only these packages open netlink sockets"},
 	{From: "...", To: "github.com/google/nftables", Except: kernel, Why: "only these packages open netlink sockets"},
 	{From: "...", To: "github.com/anishathalye/porcupine", Except: []string{"./internal/testkit/chaos/history"},

@@ -23,6 +23,8 @@ var allowed = map[string]struct {
 	"stack/internal/reader/source.go":         {7, "errors of the YAML parser"},
 	"vip/ipvs/ipvs.go":                        {2, "the output of modprobe"},
 
+	"internal/feature/routes/onleader/dnschallenge/providers.go": {1, "the library has Cloudflare's codes only in its message"},
+
 	// Constants that look like words, but are stored or exported, and so never change.
 	"agent/internal/checks/firewall.go": {1, "agent.Config.Blocked promises texts with ingress.BeforeAdvice"},
 	"agent/internal/nodeapi/exec.go":    {1, "runtime.Maker promises spec.NeverStarted"},

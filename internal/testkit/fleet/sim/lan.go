@@ -27,7 +27,7 @@ func (k *lanDevices) Host() (lan.Host, error) {
 	d := k.eth0
 	h := lan.Host{Devices: []lan.HostDevice{{Name: d.Name, Index: d.Index, MAC: d.MAC.String(), MTU: 1500, Carrier: true, Addrs: d.Addrs}}}
 	for _, p := range d.Addrs {
-		h.Addrs = append(h.Addrs, p.Addr())
+		h.Addrs, h.Own = append(h.Addrs, p.Addr()), append(h.Own, p)
 	}
 	for _, p := range k.devices.placed() {
 		h.Addrs = append(h.Addrs, p.Addr)
@@ -53,6 +53,16 @@ func (k *lanDevices) Put(at lan.Place, l lan.Link) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.links[at] = l
+	return nil
+}
+
+func (k *lanDevices) AddNeighs(at lan.Place, neighs map[netip.Addr]string) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if l, exists := k.links[at]; exists {
+		l.Neighs = maps.Clone(neighs)
+		k.links[at] = l
+	}
 	return nil
 }
 
