@@ -152,9 +152,9 @@ generate: ## code from the .proto files, docs/commands.md from the help texts, a
 	go test -count 1 ./cmd/shoal -run '^TestReference$$' -write-reference
 	go test -count 1 ./internal/testkit/deptest -run '^Test(Architecture|Features)$$' -write-imports
 
-ebpf: ## the program of fastpath/tc from its C source
+ebpf: ## the programs of the fast path and of plain TCP from their C source
 	@scripts/setup ebpf
-	go generate ./fastpath/tc
+	go generate ./fastpath/tc ./internal/feature/plaintcp/host
 
 ui: ## the page of 'shoal ui' from its source in ui/web (needs Node.js)
 	@cd ui/web && npm ci --silent && npm run --silent check && npm run --silent build

@@ -3,12 +3,9 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
-
-	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
 // Columns and rows of the run that counts instructions.
@@ -55,11 +52,10 @@ func (b *bench) instructions() (err error) {
 			return err
 		}
 	}
-	release, err := nl.Sysctl("kernel.osrelease")
+	version, release, err := guestKernel()
 	if err != nil {
 		return err
 	}
-	version := strings.Join(strings.SplitN(release, ".", 3)[:2], ".")
 	fmt.Printf("| Linux %s, thousand instructions | %s | Swarm's over these | %s | Swarm's over these | %s | Swarm's over these |\n|---|%s\n",
 		version, opConnection, opKept, opUDP, strings.Repeat("---|", 6))
 	for i, w := range ways {
@@ -106,16 +102,7 @@ func (b *bench) countedWays(network, system, flags string, port int) ([]way, err
 
 // countedWays starts the swarm in a guest, with a service on its second node.
 func (s *swarm) countedWays(b *bench) ([]way, error) {
-	// The guest's root is no disk. Docker's virtual IPs hang unless new namespaces begin with forwarding on.
-	s.flags = "--storage-driver vfs --exec-opt native.cgroupdriver=cgroupfs"
-	if err := errors.Join(os.Setenv("DOCKER_RAMDISK", "1"), nl.SetSysctl("net.ipv4.ip_forward", "1"), b.others()); err != nil {
-		return nil, err
-	}
-	if err := s.start(b); err != nil {
-		return nil, err
-	}
-	// Docker has loaded br_netfilter, and a switch has no firewall.
-	if err := b.ns("underlay").do(func() error { return nl.SetSysctl("net.bridge.bridge-nf-call-iptables", "0") }); err != nil {
+	if err := s.startInGuest(b); err != nil {
 		return nil, err
 	}
 	manager, worker := s.daemons[0], s.daemons[1]

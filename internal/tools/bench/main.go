@@ -17,6 +17,7 @@
 //	go run ./internal/tools/bench -mesh traffic,pairs,idle,cluster
 //	vm/run --steady -- bin/bench -mesh kernel
 //	vm/run --steady -- bin/bench -instructions -data-path auto
+//	vm/run --steady --cables 4 -- bin/bench -virtio -data-path auto
 //
 // It prints Markdown. 'make bench' puts it into docs/PERFORMANCE.md, whose text is in
 // page.md. It needs root, iperf3, wrk and dnsperf (scripts/setup installs them).
@@ -46,6 +47,7 @@ type bench struct {
 	rounds             int
 	seconds            int
 	fastPath           string
+	cards              string // of the lab's nodes, as in lab.Options
 }
 
 func main() {
@@ -58,7 +60,7 @@ func main() {
 	flag.StringVar(&b.dataPath, "data-path", "nft", "ipvs or nft")
 	flag.IntVar(&b.rounds, "rounds", 3, "rounds of each traffic variant")
 	flag.IntVar(&b.seconds, "seconds", 2, "length of one measurement")
-	overlay := flag.String("overlay", "", "measure traffic between nodes beside Docker's overlay, with these values of --fast-path: auto,6.12,6.1,off")
+	overlay := flag.String("overlay", "", "measure traffic between nodes beside Docker's overlay, with these values of --fast-path: auto,6.12,6.1,off; veth is auto on cards that offload tunnels")
 	flag.StringVar(&b.fastPath, "fast-path", "auto", "the agents' --fast-path, without -overlay: auto, network, off, 6.1 or 6.12")
 	onlyEncrypted := flag.Bool("encrypted", false, "measure an encrypted network alone, beside WireGuard")
 	onlyNames := flag.Bool("names", false, "measure the name server alone, beside CoreDNS if BIN/bench-coredns is there")
@@ -68,10 +70,12 @@ func main() {
 	onlyContainers := flag.Bool("containers", false, "measure containers alone, beside Docker's if dockerd is installed")
 	onlyVolumes := flag.Bool("volumes", false, "measure the move of a volume alone, beside tar")
 	onlyFailover := flag.Bool("failover", false, "measure the failover of a floating address alone, beside keepalived")
+	onlyIdle := flag.Bool("idle", false, "measure an idle cluster alone, beside a swarm")
 	onlyMulticast := flag.Bool("multicast", false, "measure multicast alone, beside a plain bridge")
 	onlyRoutes := flag.Bool("routes", false, "measure the proxy of routes alone, beside Traefik, Caddy and HAProxy")
 	onlyInstructions := flag.Bool("instructions", false, "count the instructions of virtual IPs and ports, beside a Swarm's; in 'vm/run --steady'")
-	meshParts := flag.String("mesh", "", "measure these parts of the mesh, beside plain WireGuard: traffic,pairs,idle,cluster,kernel")
+	onlyVirtio := flag.Bool("virtio", false, "measure streams over virtio-net cards, beside Docker's; in 'vm/run --steady --cables 4'")
+	meshParts := flag.String("mesh", "", "measure these parts of the mesh, beside plain WireGuard: traffic,pairs,idle,kernel")
 	launch := flag.String("launch-mesh", "", "for -mesh: start the mesh's process with its socket in this directory")
 	// The two ends of -names, each a process of its own.
 	serve := flag.String("serve", "", "serve the table of names at this address")
@@ -99,6 +103,8 @@ func main() {
 		err = b.overlay(strings.Split(*overlay, ","))
 	case *onlyInstructions:
 		err = b.instructions()
+	case *onlyVirtio:
+		err = b.virtio()
 	case *onlyEncrypted:
 		err = b.encrypted()
 	case *onlyNames:
@@ -107,6 +113,8 @@ func main() {
 		err = b.containers()
 	case *onlyFailover:
 		err = b.failover()
+	case *onlyIdle:
+		err = b.idle()
 	case *onlyMulticast:
 		err = b.multicast()
 	case *onlyRoutes:

@@ -36,11 +36,11 @@ func (b *bench) mesh(parts []string) error {
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
 	all := map[string]func(context.Context) error{
-		"traffic": b.meshTraffic, "pairs": b.newPairs, "idle": b.idleMeshes, "cluster": b.idleClusters, "kernel": b.kernelMesh,
+		"traffic": b.meshTraffic, "pairs": b.newPairs, "idle": b.idleMeshes, "kernel": b.kernelMesh,
 	}
 	for _, part := range parts {
 		if all[part] == nil {
-			return fmt.Errorf("-mesh %s: use traffic, pairs, idle, cluster or kernel", part)
+			return fmt.Errorf("-mesh %s: use traffic, pairs, idle or kernel", part)
 		}
 		if err := all[part](ctx); err != nil {
 			return fmt.Errorf("%s: %w", part, err)

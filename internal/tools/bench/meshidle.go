@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	meshprocess "github.com/shoalnet/shoal/internal/feature/mesh/process"
-	"github.com/shoalnet/shoal/lab"
 )
 
 const (
@@ -99,29 +97,6 @@ func (b *bench) bridged(name string, count int) (made []place, _ error) {
 		}
 	}
 	return made, nil
-}
-
-// idleClusters measures three managers without tasks, with and without the mesh, at the same time.
-func (b *bench) idleClusters(ctx context.Context) (err error) {
-	var groups []idleGroup
-	for i, name := range []string{"without the mesh: the agent", "with the mesh: the agent and the mesh's process"} {
-		l, uerr := b.meshLab(ctx, lab.Options{Name: fmt.Sprint(b.lab, i), Mesh: i == 1})
-		if uerr != nil {
-			return uerr
-		}
-		defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
-		g := idleGroup{name: name}
-		for _, n := range l.NodeList {
-			pids, err := meshprocess.PIDs(n.Dir)
-			if err != nil {
-				return err
-			}
-			g.nodes = append(g.nodes, append(pids, n.PID))
-		}
-		groups = append(groups, g)
-	}
-	sleep.For(ctx, 5*time.Second) // the joins' work ends
-	return idleTable(ctx, "an idle cluster of 3", groups)
 }
 
 // idleTable watches the groups for a while, and prints the means of their nodes.

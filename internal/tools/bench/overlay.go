@@ -6,18 +6,23 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/shoalnet/shoal/lab"
 )
 
 // Columns of the run overlay.
 const (
-	oneStream   = "1 TCP stream, Gbit/s"
-	manyStreams = "8 TCP streams, Gbit/s"
-	newConns    = "new connections/s"
-	usualDelay  = "request, median, µs"
-	smallUDP    = "small datagrams/s"
+	oneStream    = "1 TCP stream, Gbit/s"
+	manyStreams  = "8 TCP streams, Gbit/s"
+	newConns     = "new connections/s"
+	usualDelay   = "request, median, µs"
+	download     = "a download, Gbit/s"
+	closedStream = "1 TCP stream with the port of plain TCP closed, Gbit/s"
+	smallUDP     = "small datagrams/s"
 )
 
 // Its ways.
@@ -38,9 +43,9 @@ const (
 // floatingAddr is held by the server's node.
 const floatingAddr = "172.30.0.100"
 
-// overlay compares traffic between nodes with Docker's, in one lab for each value of --fast-path. The
-// ways take turns with samples of a quarter of a second, and each sample is compared with one
-// of the same round.
+// overlay compares traffic between nodes with Docker's, in one lab for each value of --fast-path, on cards that offload
+// no tunnels. The value veth is auto on cards that do. The ways take turns with samples of a second at most, and each sample
+// is compared with one of the same round.
 func (b *bench) overlay(paths []string) error {
 	labs := make([]measured, len(paths))
 	for i, path := range paths {
@@ -49,7 +54,8 @@ func (b *bench) overlay(paths []string) error {
 			return fmt.Errorf("--fast-path %s: %w", path, err)
 		}
 	}
-	fmt.Printf("%s\n%s\nDocker's version: %s.\n", besideDocker(labs), prices(labs), labs[0].docker)
+	fmt.Printf("%s\n%s\n%s\nDocker's version: %s.\n", ratios(toOwn, streamRows, labs), besideDocker(labs), ratios(toPlain, priceRows, labs),
+		labs[0].docker)
 	return nil
 }
 
@@ -62,7 +68,7 @@ type measured struct {
 // whole reports whether the lab has all ways of Shoal, and not only wayDirect.
 func (m measured) whole() bool { return m.path == "auto" || m.path == "6.1" }
 
-// overlayLab measures one lab. bounds adds what the kernel can do without tasks.
+// overlayLab measures one lab. bounds adds what VXLAN can do without tasks.
 func (b *bench) overlayLab(m *measured, bounds bool) (err error) {
 	say("lab up (%s, --fast-path %s)", b.dataPath, m.path)
 	var s swarm
@@ -71,7 +77,12 @@ func (b *bench) overlayLab(m *measured, bounds bool) (err error) {
 		_, derr := b.shoal("lab", "down", "--name", b.lab)
 		err = errors.Join(err, derr)
 	}()
-	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "2", "--no-containers", "--data-path", b.dataPath, "--agent-arg=--fast-path="+m.path); err != nil {
+	path := m.path
+	if b.cards = lab.CardsCloud; path == lab.CardsVeth {
+		path, b.cards = "auto", lab.CardsVeth
+	}
+	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "2", "--no-containers", "--data-path", b.dataPath, "--cards", b.cards,
+		"--agent-arg=--fast-path="+path); err != nil {
 		return err
 	}
 	between, short, err := b.overlayWays(m.whole())
@@ -86,8 +97,11 @@ func (b *bench) overlayLab(m *measured, bounds bool) (err error) {
 		return err
 	}
 	m.docker, between = s.version, append(between, way{wayDocker, s.client, s.server, swarmServer, 81})
+	if bounds || m.whole() {
+		between = append(between, way{wayUnderlay, b.ns("node1"), b.ns("node2"), "172.30.0.2", 81})
+	}
 	if bounds {
-		between = append(between, way{wayUnderlay, b.ns("node1"), b.ns("node2"), "172.30.0.2", 81}, way{wayVXLAN, b.ns("bare1"), b.ns("bare2"), "10.98.0.2", 81})
+		between = append(between, way{wayVXLAN, b.ns("bare1"), b.ns("bare2"), "10.98.0.2", 81})
 	}
 	all := slices.Concat(between, short)
 	end, err := b.serveAll(all)
@@ -97,8 +111,8 @@ func (b *bench) overlayLab(m *measured, bounds bool) (err error) {
 	}
 	for r := range b.rounds {
 		err := m.round(r, between,
-			probe{[]string{oneStream}, func(w way) ([]float64, error) { return w.bulk(1, 400) }},
-			probe{[]string{manyStreams}, func(w way) ([]float64, error) { return w.bulk(8, 400) }},
+			probe{[]string{oneStream}, func(w way) ([]float64, error) { return w.stream() }},
+			probe{[]string{manyStreams}, func(w way) ([]float64, error) { return w.stream("-P", "8") }},
 			probe{[]string{usualDelay}, way.latency}, probe{[]string{smallUDP}, way.datagrams})
 		if err = errors.Join(err, m.round(r, all, probe{[]string{newConns}, way.connections})); err != nil {
 			return err
@@ -107,7 +121,31 @@ func (b *bench) overlayLab(m *measured, bounds bool) (err error) {
 	if !m.whole() {
 		return nil
 	}
+	docker := between[slices.IndexFunc(between, func(w way) bool { return w.name == wayDocker })]
+	if err := b.streams(m.samples, between[0], docker); err != nil {
+		return err
+	}
 	return b.floating(m.samples, between[0].at)
+}
+
+// streams measures downloads through published ports, and then a stream between tasks that has to stay in the tunnel.
+func (b *bench) streams(got samples, direct, docker way) (err error) {
+	outside := b.ns("underlay")
+	ports := []way{{wayOther, outside, direct.at, "172.30.0.1", 8091}, {wayRouted, outside, direct.at, routedNode, 8090}}
+	fetch := probe{[]string{download}, func(w way) ([]float64, error) { return w.stream("-R", "-p", strconv.Itoa(w.port)) }}
+	for r := 0; r < b.rounds && err == nil; r++ {
+		err = got.round(r, ports, fetch)
+	}
+	if err == nil {
+		_, err = outside.run("nft", "table bridge closed { chain forward { type filter hook forward priority 0; tcp dport 4789 drop; }; }")
+	}
+	for r := 0; r < b.rounds && err == nil; r++ {
+		err = got.round(r, []way{direct, docker}, probe{[]string{closedStream}, func(w way) ([]float64, error) { return w.stream() }})
+	}
+	if err == nil {
+		_, err = outside.run("nft", "delete table bridge closed")
+	}
+	return err
 }
 
 // floating compares a port at a floating address with one in host mode. It comes last, because a floating
@@ -159,7 +197,7 @@ func (b *bench) pair(network, networkFlags, serverFlags string) (ways []way, err
 // overlayWays makes Shoal's ways. Of the short ones, only new connections are measured.
 func (b *bench) overlayWays(whole bool) (between, short []way, err error) {
 	app, err := b.pair(wayDirect, "--subnet 10.96.0.0/24 --subnet fd96::/64",
-		"-p published=8080,target=83,mode=host -p 8081:84 -p 8082:80")
+		"-p published=8080,target=83,mode=host -p 8081:84 -p 8082:80 -p published=8090,mode=host,target="+streamPort+" -p 8091:"+streamPort)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -189,7 +227,7 @@ func (b *bench) serveAll(ways []way) (end func(), err error) {
 			e()
 		}
 	}
-	script := "iperf3 -s >/dev/null &"
+	script := "iperf3 -s >/dev/null & chrt -o 0 iperf3 -s -p " + streamPort + " >/dev/null &"
 	for port := 80; port <= 84; port++ {
 		script += fmt.Sprintf(" %s/whoami -udp '' -tcp '' -http :%d &", b.bin, port)
 	}

@@ -6,8 +6,10 @@ import (
 	"strings"
 )
 
-// The first cell and the other headings of the table beside Docker.
+// The first cells of the tables, and the other headings of that beside Docker.
 const (
+	toOwn    = "streams, times as fast"
+	toPlain  = "times as good as the plain way"
 	toDocker = "times as good as Docker's overlay"
 
 	headStream      = "one TCP stream"
@@ -23,7 +25,8 @@ var overlayColumns = []struct{ head, column, unit string }{
 
 // settingOf names a value of --fast-path in tables.
 func settingOf(path string) string {
-	names := map[string]string{"auto": "newest kernel", "6.1": "as on Linux 6.1", "6.12": "as on Linux 6.12"}
+	names := map[string]string{"auto": "newest kernel", "6.1": "as on Linux 6.1", "6.12": "as on Linux 6.12",
+		"veth": "cards that offload tunnels"}
 	return cmp.Or(names[path], "`--fast-path "+path+"`")
 }
 
@@ -61,18 +64,38 @@ func besideDocker(labs []measured) string {
 	return t.String()
 }
 
-// prices is the table of what features cost.
-func prices(labs []measured) string {
-	lines := [][]string{{"times as good as the plain way"}, {"---"}}
-	rows := []struct{ name, column, way, plain string }{
-		{"rules: " + headStream, oneStream, wayRuled, wayDirect},
-		{"rules: " + headLatency, usualDelay, wayRuled, wayDirect},
-		{"rules: " + headConnections, newConns, wayRuled, wayDirect},
-		{"the virtual IP, to the task's address", newConns, wayVIP, wayDirect},
-		{"IPv6, to IPv4", newConns, wayIPv6, wayDirect},
-		{"a port at another node, to " + wayRouted, newConns, wayOther, wayRouted},
-		{"a floating address, to host mode", newConns, wayFloating, wayHolder},
-	}
+// ratioRow compares two ways in a column.
+type ratioRow struct{ name, column, way, plain string }
+
+// Rows of the table of streams.
+const (
+	rowStream   = headStream + ", to the nodes' own"
+	rowDownload = "a download through a port at another node, to " + wayRouted
+	rowClosed   = "with the port of plain TCP closed: " + headStream + ", to Docker"
+)
+
+var streamRows = []ratioRow{
+	{rowStream, oneStream, wayDirect, wayUnderlay},
+	{"8 TCP streams, to the nodes' own", manyStreams, wayDirect, wayUnderlay},
+	{"Docker's stream, to the nodes' own", oneStream, wayDocker, wayUnderlay},
+	{rowDownload, download, wayOther, wayRouted},
+	{rowClosed, closedStream, wayDirect, wayDocker},
+}
+
+// priceRows tell what features cost.
+var priceRows = []ratioRow{
+	{"rules: " + headStream, oneStream, wayRuled, wayDirect},
+	{"rules: " + headLatency, usualDelay, wayRuled, wayDirect},
+	{"rules: " + headConnections, newConns, wayRuled, wayDirect},
+	{"the virtual IP, to the task's address", newConns, wayVIP, wayDirect},
+	{"IPv6, to IPv4", newConns, wayIPv6, wayDirect},
+	{"a port at another node, to " + wayRouted, newConns, wayOther, wayRouted},
+	{"a floating address, to host mode", newConns, wayFloating, wayHolder},
+}
+
+// ratios is a table with a column for each lab that has all ways.
+func ratios(title string, rows []ratioRow, labs []measured) string {
+	lines := [][]string{{title}, {"---"}}
 	for _, r := range rows {
 		lines = append(lines, []string{r.name})
 	}

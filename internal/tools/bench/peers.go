@@ -18,7 +18,7 @@ type comparison struct {
 	less         bool // is better
 }
 
-var comparisons = slices.Concat(overlayRows(), []comparison{
+var comparisons = slices.Concat(streamComparisons(), overlayRows(), []comparison{
 	{"start of a container", "docker run", "containers", "a container", "s", "shoal run -d", "docker run -d", true},
 	{"DNS answers of a core", "CoreDNS, hosts", "names", "question", "answers per second of one core",
 		"the virtual IP, Shoal", "the virtual IP, CoreDNS, hosts", false},
@@ -29,6 +29,25 @@ var comparisons = slices.Concat(overlayRows(), []comparison{
 	{"HTTP/2 requests of a core", "HAProxy", "routes", "connections", "to Shoal", "", "HTTP/2, kept | HAProxy", false},
 	{"move of a volume", "tar", "volumes", "2 GB", "s", "`shoal volume move`", "`tar", true},
 }, instructionRows())
+
+// streamComparisons are those of busy connections, on cards that offload no tunnels.
+func streamComparisons() []comparison {
+	const own = "the nodes' own"
+	rows := []comparison{
+		{headStream, own, "overlay", toOwn, settingOf("auto"), rowStream, "", false},
+		{"a download through a port at another node", wayRouted, "overlay", toOwn, settingOf("auto"), rowDownload, "", false},
+		{headStream + ", without plain TCP", "Docker's overlay", "overlay", toOwn, settingOf("auto"), rowClosed, "", false},
+	}
+	for _, version := range []string{"6.1", "6.12"} {
+		for _, column := range []string{virtioSplit, virtioWhole} {
+			kind, _, _ := strings.Cut(column, ",")
+			what, table := "virtio-net, Linux "+version+": a stream, "+kind, "Linux "+version+","
+			rows = append(rows, comparison{what, own, "virtio", table, column, "Shoal", "the nodes", false},
+				comparison{what, "Docker's overlay", "virtio", table, column, "Shoal", wayDocker, false})
+		}
+	}
+	return rows
+}
 
 // overlayRows are the comparisons with Docker's overlay.
 func overlayRows() (rows []comparison) {

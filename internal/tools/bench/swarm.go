@@ -7,9 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+
+	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
-// swarm is two of Docker's daemons on the lab's underlay, each with a container on an overlay network.
+// swarm is some of Docker's daemons. After start there are two on the lab's underlay, each with a container on an
+// overlay network.
 type swarm struct {
 	dir            string
 	daemons        []docker
@@ -21,8 +25,8 @@ type swarm struct {
 // swarmServer is the address of swarm.server.
 const swarmServer = "10.97.0.102"
 
-// start makes the swarm on the machines docker1 and docker2. Call stop also if it fails.
-func (s *swarm) start(b *bench) (err error) {
+// startDaemons starts a daemon on each machine. Call stop also if it fails.
+func (s *swarm) startDaemons(b *bench, machines []place) (err error) {
 	if s.dir, err = os.MkdirTemp("", "shoal-bench-"); err != nil {
 		return err
 	}
@@ -30,28 +34,37 @@ func (s *swarm) start(b *bench) (err error) {
 	if err := imageOf(image, "whoami:1", filepath.Join(b.bin, "whoami")); err != nil {
 		return err
 	}
-	for _, name := range []string{"docker1", "docker2"} {
-		dir := filepath.Join(s.dir, name)
+	for i, m := range machines {
+		dir := filepath.Join(s.dir, fmt.Sprint("docker", i+1))
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return err
 		}
-		d, err := dockerdIn(dir, image, []string{"nsenter", "--net=" + b.ns(name).path()}, s.flags+" --cgroup-parent /"+filepath.Base(s.dir))
+		d, err := dockerdIn(dir, image, []string{"nsenter", "--net=" + m.path()}, s.flags+" --cgroup-parent /"+filepath.Base(s.dir))
 		if s.daemons = append(s.daemons, d); err != nil {
 			return err
 		}
 	}
-	do := func(daemon int, args ...string) (out string) {
-		if err == nil {
-			out, err = s.daemons[daemon].do(args...)
-		}
-		return out
+	s.version = s.do(&err, 0, "version", "-f", "{{.Server.Version}}")
+	return err
+}
+
+// do runs a command at a daemon, unless an earlier one has failed.
+func (s *swarm) do(err *error, daemon int, args ...string) (out string) {
+	if *err == nil {
+		out, *err = s.daemons[daemon].do(args...)
 	}
+	return out
+}
+
+// start makes the swarm on the machines docker1 and docker2. Call stop also if it fails.
+func (s *swarm) start(b *bench) error {
+	err := s.startDaemons(b, []place{b.ns("docker1"), b.ns("docker2")})
+	do := func(daemon int, args ...string) string { return s.do(&err, daemon, args...) }
 	container := func(daemon int, addr string) place {
 		name := fmt.Sprintf("c%d", daemon)
 		do(daemon, "run", "-d", "--pull", "never", "--name", name, "--network", "app", "--ip", addr, "whoami:1")
 		return place(fmt.Sprintf("/proc/%d/root%s", s.daemons[daemon].cmd.Process.Pid, do(daemon, "inspect", "-f", "{{.NetworkSettings.SandboxKey}}", name)))
 	}
-	s.version = do(0, "version", "-f", "{{.Server.Version}}")
 	do(0, "swarm", "init", "--advertise-addr", "172.30.0.211")
 	do(1, "swarm", "join", "--token", do(0, "swarm", "join-token", "-q", "worker"), "172.30.0.211:2377")
 	do(0, "network", "create", "-d", "overlay", "--attachable", "--subnet", "10.97.0.0/24", "app")
@@ -81,4 +94,26 @@ func (s *swarm) stop() error {
 		}
 	}
 	return errors.Join(err, os.RemoveAll(s.dir))
+}
+
+// startInGuest is start for a guest of vm/run. It makes the two machines.
+func (s *swarm) startInGuest(b *bench) error {
+	// The guest's root is no disk. Docker's virtual IPs hang unless new namespaces begin with forwarding on.
+	s.flags = "--storage-driver vfs --exec-opt native.cgroupdriver=cgroupfs"
+	if err := errors.Join(os.Setenv("DOCKER_RAMDISK", "1"), nl.SetSysctl("net.ipv4.ip_forward", "1"), b.dockerMachines()); err != nil {
+		return err
+	}
+	if err := s.start(b); err != nil {
+		return err
+	}
+	// Docker has loaded br_netfilter, and a switch has no firewall.
+	return b.ns("underlay").do(func() error { return nl.SetSysctl("net.bridge.bridge-nf-call-iptables", "0") })
+}
+
+// guestKernel returns the kernel's version, such as 6.1, and its whole release.
+func guestKernel() (version, release string, err error) {
+	if release, err = nl.Sysctl("kernel.osrelease"); err != nil {
+		return "", "", err
+	}
+	return strings.Join(strings.SplitN(release, ".", 3)[:2], "."), release, nil
 }

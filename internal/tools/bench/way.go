@@ -47,17 +47,29 @@ type way struct {
 }
 
 // iperf runs iperf3's client, and returns the Gbit/s that arrive.
-func (w way) iperf(args ...string) (float64, error) {
-	out, err := w.from.run(append([]string{"iperf3", "-J", "-c", strings.Trim(w.to, "[]")}, args...)...)
+func (w way) iperf(args ...string) (float64, error) { return w.iperfBy(w.from.command, args...) }
+
+func (w way) iperfBy(command func(...string) *exec.Cmd, args ...string) (float64, error) {
+	out, err := command(append([]string{"iperf3", "-J", "-c", strings.Trim(w.to, "[]")}, args...)...).Output()
 	if err != nil {
 		return 0, fmt.Errorf("%w: %s", err, out)
 	}
-	return received(out)
+	return received(string(out))
 }
 
 // bulk sends so many MiB over all streams together, and returns Gbit/s.
 func (w way) bulk(streams, size int) ([]float64, error) {
 	rate, err := w.iperf("-n", fmt.Sprintf("%dM", size), "-P", strconv.Itoa(streams))
+	return []float64{rate}, err
+}
+
+// streamPort is that of the servers for [way.stream].
+const streamPort = "5202"
+
+// stream sends for a second, and returns Gbit/s. Neither end has real-time priority, because that would keep the
+// agents from opening its outer connections.
+func (w way) stream(args ...string) ([]float64, error) {
+	rate, err := w.iperfBy(w.from.plain, append([]string{"-t", "1", "-p", streamPort}, args...)...)
 	return []float64{rate}, err
 }
 
