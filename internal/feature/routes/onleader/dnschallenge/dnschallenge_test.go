@@ -134,6 +134,16 @@ func TestAliasIntoThePrimarysZone(t *testing.T) {
 	}
 }
 
+// A zone for the challenge alone lets a key change nothing else.
+func TestChallengeIsAZoneOfItsOwn(t *testing.T) {
+	z := &zones{T: t, port: "0"}
+	primary := z.start(1, &nameServer{zones: "shop.test.", txt: "y",
+		records: append([]string{challenge + " SOA ns.shop.test. a. 1 1 1 1 1", challenge + " NS ns.shop.test.", "ns.shop.test. A 127.0.53.1"}, shop...)})
+	if err := z.present(0, primary, primary); err != nil || z.added[0] != (record{challenge, challenge, "value"}) {
+		t.Errorf("%v: %v", z.added, err)
+	}
+}
+
 func TestOnlyAResolverThatKeepsItsDenial(t *testing.T) {
 	z, dropped := &zones{T: t, port: "0"}, &nameServer{zones: "shop.test.", txt: "-"}
 	resolver := z.start(2, &nameServer{records: shop, txt: "n"})
