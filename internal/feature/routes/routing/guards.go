@@ -82,14 +82,21 @@ var formats = []string{".json", ".xml", ".html", ".csv"}
 
 // spellings returns the paths that lenient servers read a request as, in one letter case, the closest first. Express and
 // ASP.NET ignore case and a final slash. Windows ignores dots and spaces at the end of a name, and the name of a stream. Some servers
-// decode twice, or end a name at a NUL.
+// decode twice, end a name at a NUL, or look for the query after they have decoded the path.
 func spellings(raw string) []string {
 	for range 2 {
 		if decoded, err := url.PathUnescape(raw); err == nil {
 			raw = decoded
 		}
 	}
-	segments := strings.Split(strings.ReplaceAll(fold(raw), `\`, "/"), "/")
+	if end := strings.IndexAny(raw, "?#"); end >= 0 {
+		return append(decodedSpellings(raw), decodedSpellings(raw[:end])...)
+	}
+	return decodedSpellings(raw)
+}
+
+func decodedSpellings(decoded string) []string {
+	segments := strings.Split(strings.ReplaceAll(fold(decoded), `\`, "/"), "/")
 	for i, s := range segments {
 		if end := strings.IndexAny(s, ";\x00"); end >= 0 {
 			s = s[:end]

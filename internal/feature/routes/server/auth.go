@@ -11,10 +11,14 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
+	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 )
 
 // maxAuthBody limits the page with which an auth service refuses a request.
 const maxAuthBody = 1 << 20
+
+// maxResolutions limits the further questions that one request can cost an auth service.
+const maxResolutions = 4
 
 // basicAuth reports whether the request has the password of one of the route's users, and answers it otherwise.
 func (x *exchange) basicAuth() bool {
@@ -46,8 +50,36 @@ func (x *exchange) forwardAuth() bool {
 	if o.ForwardAuth == "" {
 		return true
 	}
+	// The replica may resolve the path or not, so the auth service must admit each outcome.
+	path, query := splitTarget(x.target)
+	others := routing.Resolutions(path)
+	if len(others) > maxResolutions {
+		x.reply(http.StatusBadRequest, "servers could resolve the path's dot segments in too many ways")
+		return false
+	}
+	for _, other := range others {
+		if !x.admitted(other+query, &recorded{}) {
+			return false
+		}
+	}
 	var answer recorded
-	if x.err = x.ask(&answer); x.err != nil {
+	if !x.admitted(x.target, &answer) {
+		return false
+	}
+	for name, values := range answer.header {
+		if slices.ContainsFunc(o.AuthHeaders, func(pattern string) bool { return namesHeader(pattern, name) }) &&
+			name != "Content-Length" && name != "Trailer" && name != "Host" {
+			for _, v := range values {
+				x.added = append(x.added, routeopt.Header{Name: name, Value: v})
+			}
+		}
+	}
+	return true
+}
+
+// admitted asks the auth service about a path and query. Unless it admits them, the client has its response.
+func (x *exchange) admitted(uri string, answer *recorded) bool {
+	if x.err = x.ask(uri, answer); x.err != nil {
 		x.reply(http.StatusServiceUnavailable, "the route's auth service doesn't respond")
 		return false
 	}
@@ -59,14 +91,6 @@ func (x *exchange) forwardAuth() bool {
 		return false
 	}
 	x.renewed = append(x.renewed, answer.header["Set-Cookie"]...)
-	for name, values := range answer.header {
-		if slices.ContainsFunc(o.AuthHeaders, func(pattern string) bool { return namesHeader(pattern, name) }) &&
-			name != "Content-Length" && name != "Trailer" && name != "Host" {
-			for _, v := range values {
-				x.added = append(x.added, routeopt.Header{Name: name, Value: v})
-			}
-		}
-	}
 	return true
 }
 
@@ -95,8 +119,8 @@ func (x *exchange) placeLocation(h http.Header) {
 }
 
 // forAuth returns the headers that tell the auth service of a request. It gets the client's own credentials.
-func (x *exchange) forAuth() []routeopt.Header {
-	out := []routeopt.Header{{Name: "X-Forwarded-Method", Value: x.r.Method}, {Name: "X-Forwarded-Uri", Value: x.target}}
+func (x *exchange) forAuth(uri string) []routeopt.Header {
+	out := []routeopt.Header{{Name: "X-Forwarded-Method", Value: x.r.Method}, {Name: "X-Forwarded-Uri", Value: uri}}
 	for _, h := range x.route.options.RequestHeaders {
 		if h.Value != "" && !slices.Contains([]string{"Authorization", "Cookie", "Host", out[0].Name, out[1].Name}, h.Name) {
 			out = append(out, h)
@@ -107,7 +131,7 @@ func (x *exchange) forAuth() []routeopt.Header {
 
 // ask sends the auth service a GET with the request's headers. It goes to the replicas of that service's route, past
 // the route's own rules for clients.
-func (x *exchange) ask(answer *recorded) error {
+func (x *exchange) ask(uri string, answer *recorded) error {
 	host, target := x.route.options.AuthRoute()
 	path, _ := splitTarget(target)
 	to := x.table.findAt(host, path)
@@ -130,7 +154,7 @@ func (x *exchange) ask(answer *recorded) error {
 		q.asked = x.r.Host
 	}
 	q.authority, q.target, q.sendTarget = host, target, target
-	q.added = slices.DeleteFunc(x.forAuth(), func(h routeopt.Header) bool { return to.replaces(h.Name) })
+	q.added = slices.DeleteFunc(x.forAuth(uri), func(h routeopt.Header) bool { return to.replaces(h.Name) })
 	if q.rewrite() && !q.tryReplicas() {
 		return errors.Join(errors.New("the auth service "+host+" has no replica that responds"), q.err)
 	}

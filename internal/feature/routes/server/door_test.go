@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,9 +29,10 @@ func TestGuardsCoverAllSpellings(t *testing.T) {
 		"plain.test": {Logins: map[string][]byte{"users": []byte("a:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=")}}}})
 	for want, urls := range map[int]string{
 		403: "/Admin /ADMIN/x /%41dmin /adm%C4%B1n /adm%C4%B0n/ /admin. /admin%20/x /admin%00 /admin%09 /%2561dmin /Admin;x //Admin /admin.json " +
-			"/admin::$INDEX_ALLOCATION/x /one/ /ONE /admin/Open any.test/IN shut.test/open/%252e%252e/x shut.test/Open",
+			"/admin%3Fx /admin%23 /one%3Fx/y /admin::$INDEX_ALLOCATION/x /one/ /ONE /admin/Open any.test/IN " +
+			"shut.test/open/%252e%252e/x shut.test/Open",
 		401: "/keys /%E2%84%AAeys",
-		200: "/ /API /administrator /admin.css /admin/open/X /one/x /Old any.test/x shut.test/open/x.json",
+		200: "/ /API /administrator /admin.css /a%3F/admin /admin/open/X /one/x /Old any.test/x shut.test/open/x.json",
 	} {
 		for url := range strings.FieldsSeq(urls) {
 			host, path, _ := strings.Cut(url, "/")
@@ -97,6 +99,37 @@ func TestWhatTheAuthServiceAndItsBrowserSee(t *testing.T) {
 	r.set()
 	if res := r.ask("/", "Cookie: a=old"); res.StatusCode != 503 || len(res.Cookies()) != 2 {
 		t.Errorf("without a replica: %s, %v", res.Status, res.Header)
+	}
+}
+
+// An auth service often decides by the start of the path, and a server may resolve its dots and slashes or not.
+func TestAuthServiceJudgesTheResolvedPath(t *testing.T) {
+	r := newRig(t)
+	r.set(r.origin("a"))
+	var asked atomic.Int32
+	r.change(wire.Update{Services: map[string]*wire.Service{"auth": {Replicas: []wire.Replica{
+		r.handler("auth", func(w http.ResponseWriter, req *http.Request) {
+			asked.Add(1)
+			if w.Header().Set("User", "ann"); strings.HasPrefix(req.Header.Get("X-Forwarded-Uri"), "/admin") {
+				w.WriteHeader(http.StatusUnauthorized)
+			}
+		})}}}})
+	r.route("auth", "http://sso.test:8000")
+	r.route("shop", "http://plain.test:8000,forward-auth=http://sso.test/v,auth-header=User")
+	for target := range strings.FieldsSeq(`/public/../admin /public/%2e%2e/admin /public/..%2Fadmin /public/..;/admin /public\..\admin ` +
+		"//admin /./admin /%2e/admin/ /admin/../public /p/../admin/;/../y /p/../admin//../y /p/../admin/..%2Fy /p/../admin/%2e%2e/y") {
+		if res := r.ask(target); res.StatusCode != http.StatusUnauthorized {
+			t.Errorf("%s: %s, want 401", target, res.Status)
+		}
+	}
+	for target, want := range map[string]int32{"/": 1, "/a/": 1, "/a%2Fb;c?d=//../admin": 1, "/a//b": 2, "/a/b/..?c": 2} {
+		asked.Store(0)
+		if res := r.ask(target); res.seen.Target != target || len(res.seen.Header["User"]) != 1 || asked.Load() != want {
+			t.Errorf("%s: %s after %d questions, want %d; the replica saw %+v", target, res.Status, asked.Load(), want, res.seen)
+		}
+	}
+	if res := r.ask(`/a/b/c/d/e/../..;/..%2F/..\/%2e%2e/f`); res.StatusCode != http.StatusBadRequest {
+		t.Errorf("a path with many readings: %s", res.Status)
 	}
 }
 
