@@ -62,7 +62,7 @@ func (l *levelKeeper) heard(level int) map[string]int {
 func (l *levelKeeper) raise(ctx context.Context) {
 	var level, to int
 	l.h.Read(func(s *state.State) {
-		if _, ok := s.Cluster(); !ok {
+		if s.NodeCount() == 0 { // the first manager enters the state after its cluster
 			return
 		}
 		level, to = s.Level(), state.Level

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"connectrpc.com/connect"
+	"github.com/hashicorp/raft"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/internal/nodes"
@@ -44,6 +45,24 @@ func upgrade(t *testing.T, l *simNode, nodes ...*simNode) {
 		}
 		return nil
 	})
+}
+
+// A new cluster has no manager in its state for a moment, and so none that is behind.
+func TestLevelWaitsForTheFirstManager(t *testing.T) {
+	n := newNode(t, "node1", spec.RoleManager)
+	n.start()
+	only := raft.Server{ID: raft.ServerID(n.node.ID), Address: n.mgr.address()}
+	if err := n.mgr.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{only}}).Error(); err != nil {
+		t.Fatal(err)
+	}
+	leaderAmong(t, []*simNode{n})
+	first := &state.InitCluster{Cluster: testCluster, DefaultNetwork: spec.NewID(), Trust: testTrust}
+	if _, err := n.mgr.Propose(testCtx(t), state.Command{InitCluster: first}); err != nil {
+		t.Fatal(err)
+	}
+	if n.mgr.levels.raise(testCtx(t)); n.level() != 0 {
+		t.Errorf("the level is %d, and the manager has 0", n.level())
+	}
 }
 
 // TestFeatureLevel: the level is that of the manager that has least, it goes up when
