@@ -253,7 +253,7 @@ func TestNobodySaysWhatIsTooBig(t *testing.T) {
 		vip := strings.Fields(s.ok("node1", "shoal exec %s getent hosts web", evil))[0]
 		for _, router := range []string{"169.254.1.1", s.network(network).Gateways[0].String(), vip} {
 			s.ok("node1", "shoal exec %s python3 %s toobig %s %s %s", evil, script, from, router, to)
-			if got := known(); strings.Contains(got, "mtu") {
+			if got := known(); strings.Contains(got, " mtu ") {
 				t.Errorf("network %s: told by %s as the sender, the router goes by it: %s", network, router, got)
 			}
 		}

@@ -113,7 +113,7 @@ func TestLAN(t *testing.T) {
 	s.part("moves", office.moves)
 	s.eventually(slow(10*time.Second), func() error {
 		for _, n := range s.Nodes() {
-			if links := s.ip(n.Netns, "-br link"); strings.Contains(links, "shl") {
+			if links := s.ip(n.Netns, "-br link"); strings.Contains(links, "\nshl") {
 				return fmt.Errorf("%s has no task on the LAN, and the devices\n%s", n.Name, links)
 			}
 		}

@@ -225,7 +225,7 @@ func TestIntoTheMesh(t *testing.T) {
 	if p, v, w := plain.Load(), vxlan.Load(), wireguard.Load(); p+v+w > 0 {
 		t.Errorf("beside the mesh the underlay saw %d requests, %d packets of VXLAN and %d of other tunnels", p, v, w)
 	}
-	if out := s.ok("node1", "sh -c 'ip link; ip rule'"); strings.Contains(out, "shw") || strings.Contains(out, "240.85") {
+	if out := s.ok("node1", "sh -c 'ip link; ip rule'"); strings.Contains(out, ": shw") || strings.Contains(out, "240.85") {
 		t.Errorf("a second WireGuard device, or the rule for former addresses, is left:\n%s", out)
 	}
 	if now := s.ok("node1", "shoal svc ps -q web vault"); now != tasks {

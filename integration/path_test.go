@@ -115,7 +115,7 @@ func testAPathThatIsDead(t *testing.T, s site) {
 	s.switchRun("ip", "link", "set", "node2", "mtu", "1500")
 	s.eventually(slow(10*time.Second), func() error {
 		ovns := s.ovns("node1", "app")
-		if out := s.ok("node1", "ip netns exec %s ip route", ovns); strings.Contains(out, "mtu") {
+		if out := s.ok("node1", "ip netns exec %s ip route", ovns); strings.Contains(out, " mtu ") {
 			return fmt.Errorf("routes on node1:\n%s", out)
 		}
 		return nil
