@@ -41,6 +41,9 @@ func (s *Addresses) Begin(uint64) { s.holdings.forget() }
 // releaseTimeout bounds the wait for the holders of a removed address.
 const releaseTimeout = 20 * time.Second
 
+// standbyWait bounds the wait for its other nodes. One of them may have taken the address since its last report.
+const standbyWait = time.Second
+
 func (s *Addresses) changeAddress(ctx context.Context, c state.ChangeAddress) (*shoalv1.Address, error) {
 	res, err := s.h.Propose(ctx, state.Command{ChangeAddress: &c})
 	if err != nil {
@@ -102,7 +105,9 @@ func (s *Addresses) RemoveAddress(
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	for node := s.stillHolds(a.GetId()); node != "" && s.h.Leads(); node = s.stillHolds(a.GetId()) {
+	begun := time.Now()
+	holder := func() string { return s.stillHolds(a.GetId(), time.Since(begun) < standbyWait) }
+	for node := holder(); node != "" && s.h.Leads(); node = holder() {
 		if !sleep.For(ctx, 20*time.Millisecond) {
 			return nil, connect.NewError(connect.CodeDeadlineExceeded, fmt.Errorf(
 				"address %s was removed, but node %s still has it: run 'shoal doctor' there", a.GetName(), node))
@@ -111,12 +116,13 @@ func (s *Addresses) RemoveAddress(
 	return connect.NewResponse(&shoalv1.RemoveAddressResponse{}), nil
 }
 
-// stillHolds returns the name of a ready node that last reported holding an address, or "".
-func (s *Addresses) stillHolds(address string) (name string) {
+// stillHolds returns the name of a ready node that last reported holding an address, or "". With standbys, any report
+// of the address counts.
+func (s *Addresses) stillHolds(address string, standbys bool) (name string) {
 	reports := s.holdings.of(address)
 	s.h.Read(func(st *state.State) {
 		for id, r := range reports {
-			if n, ok := st.NodeByID(id); ok && r.GetHeld() && n.Status == spec.NodeReady {
+			if n, ok := st.NodeByID(id); ok && (standbys || r.GetHeld()) && n.Status == spec.NodeReady {
 				name = n.Name
 			}
 		}
