@@ -263,3 +263,24 @@ func TestADownloadAndManyConnections(t *testing.T) {
 		t.Errorf("5,000 connections: %d failed: %v", l.Failed, l.Errors)
 	}
 }
+
+// TestPortsAtTheGateway: a task reaches its node's published ports at its gateways, as on a bridge of Docker.
+func TestPortsAtTheGateway(t *testing.T) {
+	s := shared(t)
+	s.ok("node1", "shoal net create app")
+	s.whoami("web", 2, "--network app --publish 8080:80")
+	s.ok("node1", "shoal run -d --name single --node node2 --publish 8081:80 -- %s", filepath.Join(bin, "whoami"))
+	for _, network := range []string{"app", "default"} {
+		s.ok("node1", "shoal run -d --name on-%s --node node2 --network %[1]s -- sleep 1000", network)
+		for _, gateway := range []string{s.network(network).Gateways[0].String(), "169.254.1.1"} {
+			for _, port := range []string{"8080", "8081"} {
+				if l := s.inTask("on-"+network, "-n 6 http://%s:%s/", gateway, port); l.Failed > 0 {
+					t.Errorf("on %s, port %s of gateway %s: %+v", network, port, gateway, l)
+				}
+			}
+			if r := s.on("node1", "shoal", "exec", "on-"+network, "timeout", "2", "bash", "-c", "</dev/tcp/"+gateway+"/2377"); r.code == 0 {
+				t.Errorf("a task on %s reaches the control port at %s", network, gateway)
+			}
+		}
+	}
+}

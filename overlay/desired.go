@@ -114,6 +114,16 @@ func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network) *network 
 		}
 		filter.Alone = Prefixes(gws)
 	}
+	if out {
+		gws := []netip.Prefix{host(spec.LinkGateway)}
+		for _, g := range n.Gateways {
+			if g.Is4() {
+				gws = append(gws, host(g))
+			}
+		}
+		filter.Gateways = Prefixes(gws)
+		filter.Host, _ = n.Egress()
+	}
 	s.Add(filter)
 	set := func(dev, name, value string) { s.Add(Sysctl{n.ns, dev, name, value}) }
 	set("", "net.ipv4.ip_forward", "1")

@@ -119,6 +119,9 @@ type Filter struct {
 	// Alone: tasks can't reach each other; of the subnets only these addresses,
 	// Prefixes(…) of the gateways, are for them. "": they can.
 	Alone string
+	// Gateways are Prefixes(…) of the addresses at which tasks reach the node. Host is its end of the way out.
+	Gateways string
+	Host     netip.Addr
 	// MSS6 limits the segments of TCP over IPv6, where the devices take more than the underlay carries; 0: no limit.
 	MSS6  int
 	Fault string // observed only

@@ -169,7 +169,7 @@ declare -A topics=(
   [attached]='cni engine engineprune podman'
   [containers]='backup container examples image inside isolation outlive ownnet registry volume volumemove'
   [data]='data datamembers dataunpinned stableclusters'
-  [docker]='differential docker dockernode dockerterminal'
+  [docker]='differential docker dockernode dockerstacks dockerterminal'
   [faults]='calm chaos files large names quiet readdress service'
   [network]='attack causes compare encrypted encryptlater fastpath firewalladvice flood multicast offload outside plaintcp scenes sceneupgrade sockets stable'
   [routes]='canary proxy routecerts routeorders'
@@ -251,7 +251,7 @@ tests_calling() {
 
 # vm:ipvs runs a cluster with IPVS, and vm:rest what needs the other modules.
 suite_vm() {
-  local ipvs='integration:TestFirstLight TestPublishedPort'
+  local ipvs='integration:TestFirstLight TestPublishedPort TestPortsAtTheGateway'
   local rest=('integration:TestEncryptedTraffic' 'vip/nft:TestConformance:^traffic$/^sctp' 'runtime/volume:TestNFS TestCIFS')
   case ${1:-} in
     '') guests vm "$ipvs" -- "${rest[@]}";;

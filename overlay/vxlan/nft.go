@@ -214,7 +214,24 @@ func filterRules(o overlay.Filter) nft.Ruleset {
 		}
 		rs.Chains = append(rs.Chains, nft.At(reserved.WayOut, masq...), nft.At(reserved.Leak, leak...))
 	}
+	if o.Gateways != "" {
+		rs.Chains = append(rs.Chains, nft.At(reserved.Gateway, gatewayRules(o)...))
+	}
 	return rs
+}
+
+// gatewayRules send a task's connections to a gateway on to the node, with its published ports. The ovns still answers pings.
+func gatewayRules(o overlay.Filter) (rules []nft.Rule) {
+	toHost := nft.Of(
+		&expr.Immediate{Register: 1, Data: o.Host.AsSlice()},
+		&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1},
+	)
+	for _, p := range overlay.ParsePrefixes(o.Gateways) {
+		for _, proto := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
+			rules = append(rules, r(daddr(p), nft.L4Proto(proto), nft.IIF(overlay.PortPrefix+"*"), toHost))
+		}
+	}
+	return rules
 }
 
 // guardSets are the sets of the guards. Their elements stay, whatever the rules are.

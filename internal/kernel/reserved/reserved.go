@@ -57,6 +57,7 @@ var (
 	Entry     = Hook{Network, TableOverlay, "entry", Filter, Prerouting, -151, "drops what other nodes send with an address that is not of the network"}
 	Inside    = Hook{Network, TableOverlay, "forward", Filter, Forward, 0, "forwards within the network, and between tasks or backends' clients and the egress link"}
 	Self      = Hook{Network, TableOverlay, "self", Filter, Input, 200, "drops what says to the namespace itself that a packet was too big, after IPVS"}
+	Gateway   = Hook{Network, TableOverlay, "gateway", NAT, Prerouting, -107, "sends connections to the gateway on to the node, as on a bridge of Docker"}
 	WayOut    = Hook{Network, TableOverlay, "way-out", NAT, Postrouting, 100, "gives packets to the outside the address of the egress link"}
 	Leak      = Hook{Network, TableOverlay, "leak", Filter, Postrouting, 300, "drops what would leave with a task's own address"}
 	HostWay   = Hook{Host, TableEgress, "forward", Filter, Forward, 0, "separates the networks, and drops what is no reply from outside"}
@@ -151,7 +152,7 @@ var (
 )
 
 // Hooks lists all of them.
-var Hooks = []Hook{Source, Entry, Inside, Self, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Asked, Answered, Policy,
+var Hooks = []Hook{Source, Entry, Inside, Self, Gateway, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Asked, Answered, Policy,
 	Balance, Refuse, Hairpin, TakeOver, Choose, Chosen, IPVSErrors, FromIPVS, Show, Shown, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, SourcePorts, SourcePortsOut,
 	ProxySource, ProxySlots, Copy, Outer,
 	ToBackend, NoBackend, BackendInside, BackendHere,
