@@ -28,8 +28,7 @@ func (m *member) list() partlist.List {
 		// The node in its cluster.
 		&assignment.Stream{
 			Node: m.self.Get().NodeID, Managers: m.client, Latest: m.assigned.Latest, Replaced: m.fwd.Replaced,
-			Answered: m.reports.Heard, Stretch: m.reports.Stretch,
-			Opened: m.reports.Resend, Take: m.assign, Evicted: m.evicted, Log: m.log,
+			Answered: m.reports.Heard, Stretch: m.reports.Stretch, Opened: m.reports.Resend, Take: m.assign, Evicted: m.evicted, Log: m.log,
 		},
 		m.cache,
 		func(ctx context.Context) { m.reports.Follow(ctx, m.applied) },
@@ -57,6 +56,7 @@ func (m *member) list() partlist.List {
 		listeners,
 		m.requests,
 		&usage.Traffic{Tasks: m.tasks, Assignment: m.assigned.Get},
+		usage.PerTask{Tasks: m.tasks, Assignment: m.assigned.Get, Usage: cfg.Runtime.Usage},
 		checks.Canaries,
 		&canarynode.Counter{
 			Instance: cfg.Instance, Assignment: m.assigned.Get, View: m.data.View, Kernel: cfg.Requests,

@@ -37,7 +37,7 @@ func testMetrics(t *testing.T, s site) {
 	promtool(t, "", "check", "config", "prometheus.yml")
 	promtool(t, "", "test", "rules", "alerts_test.yml")
 	s.ok("node1", "shoal net create app")
-	s.ok("node1", "shoal svc create -q --name web --replicas 3 --network app -- %s", filepath.Join(bin, "whoami"))
+	s.ok("node1", "shoal svc create -q --name web --replicas 3 --network app --limit-memory 512m -- %s", filepath.Join(bin, "whoami"))
 	dir := t.TempDir()
 	conf := `global: {scrape_interval: 2s}
 rule_files: ["` + filepath.Join(repo, "deploy/grafana/alerts.yml") + `"]
@@ -96,6 +96,8 @@ scrape_configs: [{job_name: shoal, static_configs: [{targets: ["172.30.0.1:9947"
 		`shoal_cluster_service_replicas_desired{service="web"}`:                     3,
 		`sum(shoal_vip_service_backends{service="web",network="app"})`:              9, // 3 on each node
 		`sum(shoal_tasks{state="running"})`:                                         3,
+		`count(shoal_task_memory_bytes{service="web",stack=""} > 0)`:                3,
+		`count(shoal_task_receive_bytes_total{service="web"} > 0)`:                  3,
 		`sum(shoal_vip_faults)`:                                                     0,
 		`min(shoal_gossip_members)`:                                                 3,
 		`sum(shoal_service_accepted_connections_total{service="web"})`:              60,

@@ -155,6 +155,11 @@ type Usage struct {
 
 	User, Kernel time.Duration // the parts of CPU
 	MemoryStat   string        // the control group's file memory.stat
+
+	// Periods are those of its limit of processor time in which it has run. In ThrottledPeriods it has reached the limit,
+	// and has then waited for Throttled in all.
+	Periods, ThrottledPeriods uint64
+	Throttled                 time.Duration
 }
 
 // Sockets are those of a task that accept traffic on more than loopback.

@@ -403,6 +403,8 @@ func Read(path string) (runtime.Usage, error) {
 		u.CPU = time.Duration(cpu["usage_usec"]) * time.Microsecond
 		u.User = time.Duration(cpu["user_usec"]) * time.Microsecond
 		u.Kernel = time.Duration(cpu["system_usec"]) * time.Microsecond
+		u.Periods, u.ThrottledPeriods = cpu["nr_periods"], cpu["nr_throttled"]
+		u.Throttled = time.Duration(cpu["throttled_usec"]) * time.Microsecond
 		u.MemoryStat = read(d, "memory.stat")
 		u.Memory = sub(number(d, "memory.current"), Keyed(u.MemoryStat)["inactive_file"])
 		u.MemoryLimit = number(d, "memory.max")
@@ -433,6 +435,8 @@ func Read(path string) (runtime.Usage, error) {
 		u.CPU = time.Duration(number(cpu, "cpuacct.usage"))
 		ticks := Keyed(read(cpu, "cpuacct.stat"))
 		u.User, u.Kernel = time.Duration(ticks["user"])*tick, time.Duration(ticks["system"])*tick
+		limited := Keyed(read(filepath.Join(mountpoint, "cpu", path), "cpu.stat"))
+		u.Periods, u.ThrottledPeriods, u.Throttled = limited["nr_periods"], limited["nr_throttled"], time.Duration(limited["throttled_time"])
 		u.MemoryStat = read(mem, "memory.stat")
 		u.Memory = sub(number(mem, "memory.usage_in_bytes"), Keyed(u.MemoryStat)["total_inactive_file"])
 		if u.MemoryLimit = number(mem, "memory.limit_in_bytes"); u.MemoryLimit >= 1<<60 { // PAGE_COUNTER_MAX: none
