@@ -178,7 +178,7 @@ func differences(was, now *shoalv1.ServiceSpec) (out []string) {
 			out = append(out, fmt.Sprintf("%s: %s → %s", what, cmp.Or(prose.Short(a), "none"), cmp.Or(prose.Short(b), "none")))
 		}
 	}
-	add("Image", was.GetTask().GetContainer().GetImage(), now.GetTask().GetContainer().GetImage())
+	add("Image", familiar(was.GetTask().GetContainer().GetImage()), familiar(now.GetTask().GetContainer().GetImage()))
 	add("Command", shellquote.Join(was.GetTask().GetCommand()...), shellquote.Join(now.GetTask().GetCommand()...))
 	add("Replicas", fmt.Sprint(was.GetReplicas()), fmt.Sprint(now.GetReplicas()))
 	add("Constraints", strings.Join(was.GetConstraints(), ", "), strings.Join(now.GetConstraints(), ", "))

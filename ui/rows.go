@@ -7,11 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/distribution/reference"
 	shellquote "github.com/kballard/go-shellquote"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/internal/diagnosis/problems"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/internal/feature/mesh/waytext"
@@ -81,8 +84,15 @@ type taskRow struct {
 	Health  string   `json:"health,omitempty"`
 	Paused  bool     `json:"paused,omitempty"`
 	Canary  bool     `json:"canary,omitempty"`
-	Deaf    bool     `json:"deaf,omitempty"`   // it has stopped listening
-	Failed  *failure `json:"failed,omitempty"` // what ran in its place before
+	Deaf    bool     `json:"deaf,omitempty"`    // it has stopped listening
+	Failed  *failure `json:"failed,omitempty"`  // what ran in its place before
+	Restart *restart `json:"restart,omitempty"` // that it waits for
+}
+
+// restart is the next start in a slot whose last task has ended.
+type restart struct {
+	Number int32 `json:"number"`
+	At     int64 `json:"at"`
 }
 
 // failure is the last task of a slot that failed.
@@ -147,9 +157,17 @@ func toService(s *shoalv1.Service) serviceRow {
 func program(t *shoalv1.TaskSpec) string {
 	if i := t.GetContainer().GetImage(); i != "" {
 		name, _, _ := strings.Cut(i, "@")
-		return name
+		return familiar(name)
 	}
 	return prose.Short(shellquote.Join(t.GetCommand()...))
+}
+
+// familiar returns an image's name as people type it. A loaded image would otherwise seem to come from Docker Hub.
+func familiar(image string) string {
+	if ref, err := reference.ParseNormalizedNamed(image); err == nil {
+		return reference.FamiliarString(ref)
+	}
+	return image
 }
 
 func portText(p *shoalv1.Port) string {
@@ -213,6 +231,9 @@ func toTasks(tasks []*shoalv1.Task, nodes client.Names, lacking bool) map[string
 		r := taskRow{Name: problems.ReplicaName(t, nodes), Service: t.Service, Slot: t.Slot, Node: t.Node, State: st.GetState(), Message: prose.Short(client.Note(t)), At: cmp.Or(st.GetAtMs(), t.CreatedMs),
 			Deaf: problems.Deaf(t) || problems.Refuses(t), Health: st.GetHealth(), Paused: st.GetPaused(), Failed: failures[problems.PlaceOf(t)]}
 		r.Canary = t.GetCanary()
+		if t.GetNode() == "" && causeof.Task(t).Arg(cause.Restart) != "" { // the page counts down, and has the reason in Failed
+			r.Restart, r.Message = &restart{t.GetAttempt(), t.GetNotBeforeMs()}, ""
+		}
 		if t.Desired != spec.DesiredRunning {
 			r.Want = t.Desired
 		}

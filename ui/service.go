@@ -53,7 +53,7 @@ func (s *Server) service(w http.ResponseWriter, r *http.Request, _ *session) err
 	task := svc.GetSpec().GetTask()
 	d := serviceDetail{VIPs: map[string][]string{}, Previous: svc.PreviousSpec != nil, Spec: settings(svc)}
 	args := task.GetCommand()
-	if d.Image, _, _ = strings.Cut(task.GetContainer().GetImage(), "@"); d.Image == "" && len(args) > 0 {
+	if d.Image, _, _ = strings.Cut(familiar(task.GetContainer().GetImage()), "@"); d.Image == "" && len(args) > 0 {
 		args = args[1:] // the program stays
 	}
 	d.Args = shellquote.Join(args...)

@@ -33,7 +33,7 @@ func settings(svc *shoalv1.Service) []setting {
 		}
 	}
 	add("Backends", each(client.Backends(svc), backendText)...)
-	add("Image", ct.GetImage())
+	add("Image", familiar(ct.GetImage()))
 	add("Entry point", shellquote.Join(ct.GetEntrypoint()...))
 	add("Command", shellquote.Join(task.GetCommand()...))
 	add("User", task.GetUser())

@@ -771,7 +771,7 @@ func TestShimKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	st := f.exited(k)
-	if !strings.Contains(st.Err, "shim is gone") {
+	if !strings.Contains(st.Err, "the process that watched it was killed") {
 		t.Errorf("%+v", st)
 	}
 	f.eventually("the program went with its shim", func() bool { return syscall.Kill(pid, 0) != nil })

@@ -52,8 +52,9 @@ export function Backends({ service }: { service: Service }) {
   );
   const meantToServe = service.want > 0 && Boolean(service.ports || service.problem);
   const unasked = answer.value?.unasked ?? 0;
+  const asked = new Set(answer.value?.balancers.flatMap(({ nodes }) => nodes)).size;
   return (
-    <Section title="Backends in each node's kernel" tools={field}>
+    <Section title="Backends in each node's kernel" tools={field(asked + unasked)}>
       <FromNodes answer={answer}>
         {({ balancers, listens }) => (
           <Table

@@ -120,7 +120,7 @@ export function Routes({ service, version }: { service?: string; version?: numbe
   const answer = usePoll<RouteList>(`/api/routes?${filter}`, version);
   const none = "No routes. Add one with 'shoal svc update --route-add shop.example.com:8000 shop'";
   return (
-    <Section title="Routes" tools={field}>
+    <Section title="Routes" tools={field(answer.value?.routes.length)}>
       <FromNodes answer={answer}>
         {({ routes, cut }) => (
           <>

@@ -31,7 +31,7 @@ export function Events({ about }: { about?: { type: "service" | "node"; name: st
   const events = [...cluster.events.values()].filter(concerns).sort((a, b) => b.order - a.order);
   const found = search(events, query, (event) => [event.type, event.name, event.action, details(event)]);
   return (
-    <Section title="Latest events" tools={field}>
+    <Section title="Latest events" tools={field(events.length)}>
       <Table
         key={query}
         head={["Time", "Object", "Event", "Details"]}

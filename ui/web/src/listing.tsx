@@ -20,7 +20,7 @@ export function Listing<T>({ title, path, head, row, empty }: Props<T>) {
     <section aria-label={title}>
       <div class="bar">
         <h1>{title}</h1>
-        {field}
+        {field(value?.rows.length)}
       </div>
       <Failure text={error} />
       {value ? (

@@ -22,9 +22,10 @@ const merged = (old: Line[], more: Line[]) =>
 
 function lineRow({ task, at, stderr, note, text }: Line) {
   return (
-    <div class={note ? "dim" : stderr ? "stderr" : ""}>
+    <div class={note ? "dim" : ""}>
       <span class="dim">
         {at && clock(at)} {task}
+        {stderr && " stderr"}
       </span>{" "}
       <bdi>{text.replace(TERMINAL_COLOURS, "")}</bdi>
     </div>
@@ -61,7 +62,7 @@ export function Logs({ id }: { id: string }) {
   }, [rows]);
 
   return (
-    <Section title="Logs of all replicas" tools={field}>
+    <Section title="Logs of all replicas" tools={field(lines.length)}>
       <Failure text={error} />
       <div
         class="log"

@@ -13,6 +13,7 @@ import { Overview } from "./overview";
 import { Empty, Failure } from "./parts";
 import { mayDrain, mayReadAudit, type Rights } from "./rights";
 import { ServicePage } from "./service";
+import { ServicesPage } from "./services";
 import { SignIn, useSession } from "./signin";
 import { StacksPage } from "./stacks";
 import { cluster, useLiveCluster } from "./store";
@@ -20,6 +21,7 @@ import { VolumesPage } from "./volumes";
 
 const PAGES = {
   "": "Overview",
+  services: "Services",
   stacks: "Stacks",
   nodes: "Nodes",
   volumes: "Volumes",
@@ -37,11 +39,14 @@ function Theme() {
     document.documentElement.dataset.theme = theme;
   }, [theme]);
   return (
-    <select value={theme} onChange={(event) => setTheme(event.currentTarget.value)} aria-label="Colours">
-      <option value="auto">Auto</option>
-      <option value="light">Light</option>
-      <option value="dark">Dark</option>
-    </select>
+    <label class="theme">
+      Colours:
+      <select value={theme} onChange={(event) => setTheme(event.currentTarget.value)}>
+        <option value="auto">system</option>
+        <option value="light">light</option>
+        <option value="dark">dark</option>
+      </select>
+    </label>
   );
 }
 
@@ -63,6 +68,7 @@ function Page({ page, id, rights, stale }: { page: string; id?: string; rights: 
       <Empty>There is no such node.</Empty>
     );
   }
+  if (page === "services") return <ServicesPage />;
   if (page === "nodes") return <NodesPage />;
   if (page === "networks") return <NetworksPage />;
   if (page === "stacks") return <StacksPage />;

@@ -83,7 +83,7 @@ export function MapPage() {
     <section aria-label="Map">
       <div class="bar">
         <h1>Map</h1>
-        {field}
+        {field(lines.length)}
       </div>
       <p class="note">Callers are on the left. A dashed red line has packets that a rule refused.</p>
       <FromNodes answer={traffic}>

@@ -63,7 +63,7 @@ export function NetworksPage() {
     <>
       <div class="bar">
         <h1>Networks</h1>
-        {field}
+        {field(Math.max(networks.length, traffic.value?.flows.length ?? 0, traffic.value?.drops.length ?? 0))}
       </div>
       <Section title="Who can reach whom">
         <Table

@@ -65,7 +65,7 @@ export function NodeTiles({ size, usage }: { size: number; usage?: Usage }) {
   const rank = (node: Node) => 2 * severity(worstProblem(node)) + Number(node.availability !== "active");
   const nodes = [...found].sort((a, b) => rank(b) - rank(a));
   return (
-    <Section title={count(cluster.nodes.size, "node")} tools={field}>
+    <Section title={count(cluster.nodes.size, "node")} tools={field(cluster.nodes.size)}>
       <Tiles key={query} nodes={nodes} size={size} usage={usage} />
     </Section>
   );

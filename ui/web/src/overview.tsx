@@ -4,7 +4,8 @@ import { useEventValue } from "./hooks";
 import { NodeLabel, NodeTiles } from "./nodes";
 import { Section, Table, useSearch, WithCommands } from "./parts";
 import { severity, Verdict } from "./problems";
-import { allNodes, allServices, isJob, nodeName, tasksOfService } from "./store";
+import { NO_SERVICES, Ratio } from "./services";
+import { allNodes, allServices, nodeName, tasksOfService } from "./store";
 import { Legend, placeOf, Squares, TaskTable, trouble } from "./tasks";
 import type { Node, Service } from "./types";
 import { updateWords } from "./update";
@@ -30,18 +31,10 @@ function ServiceRow({ service, columns }: { service: Service; columns: Node[] })
           <a href={`#/services/${service.id}`}>{service.name}</a> {update && <b class="tag">{update}</b>}{" "}
           <small class="dim">{service.image}</small>
         </p>
-        {why && (
-          <p class="note clip" title={why}>
-            {why}
-          </p>
-        )}
+        {why && <p class="note">{why}</p>}
       </th>
       <td>
-        <span class={service.running < service.want ? "ratio short" : "ratio"}>
-          {isJob(service) ? (service.done ?? 0) : service.running} of {service.want}
-          {isJob(service) && " done"}
-        </span>{" "}
-        <Squares tasks={elsewhere} />{" "}
+        <Ratio service={service} /> <Squares tasks={elsewhere} />{" "}
         {columns.length === 0 && <small class="dim">{few([...hosts], 5)}</small>}
       </td>
       {columns.map((node) => (
@@ -62,13 +55,9 @@ function Grid({ columns }: { columns: Node[] }) {
   ];
   const rank = (service: Service) => (service.name === query.trim() ? 3 : severity(service.problem));
   const services = [...search(allServices(), query, texts)].sort((a, b) => rank(b) - rank(a));
-  const empty = query ? (
-    "No service matches."
-  ) : (
-    <WithCommands text="No services. Create one with 'shoal svc create --name web nginx'" />
-  );
+  const empty = query ? "No service matches." : <WithCommands text={NO_SERVICES} />;
   return (
-    <Section title="What runs where" tools={field}>
+    <Section title="What runs where" tools={field(allServices().length)}>
       <Table
         key={query}
         class="grid"

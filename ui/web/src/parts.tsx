@@ -79,20 +79,24 @@ export function WithCommands({ text }: { text: string }) {
   return <>{text.split(QUOTED_COMMAND).map((part, i) => (i % 2 ? <Command text={part} /> : part))}</>;
 }
 
-/** Returns a query, and the field to type it in. */
+/** A list with more items than this gets a search field. */
+const SHORT_LIST = 10;
+
+/** Returns a query, and a function that gives the field for a list's length. A field that was used stays. */
 export function useSearch(what: string) {
-  const [query, setQuery] = useState("");
-  const field = (
-    <input
-      type="search"
-      value={query}
-      placeholder={`Search ${what}`}
-      aria-label={`Search ${what}`}
-      spellcheck={false}
-      onInput={(event) => setQuery(event.currentTarget.value)}
-    />
-  );
-  return [query, field] as const;
+  const [query, setQuery] = useState<string>();
+  const field = (length = 0) =>
+    (length > SHORT_LIST || query !== undefined) && (
+      <input
+        type="search"
+        value={query}
+        placeholder={`Search ${what}`}
+        aria-label={`Search ${what}`}
+        spellcheck={false}
+        onInput={(event) => setQuery(event.currentTarget.value)}
+      />
+    );
+  return [query ?? "", field] as const;
 }
 
 /** Returns one page of a list, and the buttons that lead to the others. */

@@ -63,14 +63,22 @@ function Totals({ ready }: { ready: number }) {
   const services = allServices().filter((service) => !isJob(service));
   const wanted = services.reduce((sum, service) => sum + service.want, 0);
   const running = services.reduce((sum, service) => sum + Math.min(service.running, service.want), 0);
-  const well = allServices().filter((service) => !service.problem).length;
+  const ill = allServices().filter((service) => service.problem).length;
   const share = (part: number, all: number, label: string) => (
     <Figure value={`${number(part)} of ${number(all)}`} label={label} bad={part < all} />
   );
   return (
     <div class="figures">
       {share(ready, cluster.nodes.size, "nodes up")}
-      {share(well, cluster.services.size, "services fine")}
+      {ill > 0 ? (
+        <Figure
+          value={`${number(ill)} of ${number(cluster.services.size)}`}
+          label={`services ${ill === 1 ? "has" : "have"} a problem`}
+          bad
+        />
+      ) : (
+        share(cluster.services.size, cluster.services.size, "services fine")
+      )}
       {share(running, wanted, "replicas running")}
     </div>
   );

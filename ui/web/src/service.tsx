@@ -12,6 +12,7 @@ import { Requests } from "./requests";
 import { mayChange, mayReadLogs, type Rights } from "./rights";
 import { Specification, type Setting } from "./settings";
 import { isJob, networkName, tasksOfService } from "./store";
+import { Tabs } from "./tabs";
 import { TaskTable } from "./tasks";
 import { Flows, useTraffic } from "./traffic";
 import type { Service } from "./types";
@@ -93,13 +94,23 @@ function summary(service: Service, detail?: Detail): string {
   );
 }
 
+function Traffic({ service }: { service: Service }) {
+  const traffic = useTraffic({ service: service.name });
+  return (
+    <>
+      {service.routed && <Routes service={service.id} version={service.version} />}
+      <Requests id={service.id} />
+      <Flows traffic={traffic} />
+    </>
+  );
+}
+
 export function ServicePage({ service, rights }: { service: Service; rights: Rights }) {
   const { id, name, problem } = service;
   const detail = usePoll<Detail>(`/api/services/${id}`, service.version).value;
   const usage = useUsage({ service: id });
-  const traffic = useTraffic({ service: name });
   return (
-    <>
+    <div class="screen">
       <div class="bar">
         <div>
           <h1>{name}</h1>
@@ -108,17 +119,22 @@ export function ServicePage({ service, rights }: { service: Service; rights: Rig
         </div>
         {mayChange(rights, service) && detail && <Actions service={service} detail={detail} />}
       </div>
-      <Problems list={problem ? [{ ...problem, hint: problem.hintAtLogs ?? problem.hint }] : []} />
-      <CanaryCard service={service} />
-      <UpdateProgress service={service} />
-      <TaskTable title="Replicas" tasks={tasksOfService(id)} usage={usage} />
-      {mayReadLogs(rights, service) && <Logs id={id} />}
-      {service.routed && <Routes service={id} version={service.version} />}
-      <Requests id={id} />
-      <Backends service={service} />
-      <Flows traffic={traffic} />
-      {detail && <Specification settings={detail.spec} />}
-      <Events about={{ type: "service", name }} />
-    </>
+      <div class="state" tabIndex={0}>
+        <Problems list={problem ? [{ ...problem, hint: problem.hintAtLogs ?? problem.hint }] : []} />
+        <CanaryCard service={service} />
+        <UpdateProgress service={service} />
+        <TaskTable title="Replicas" tasks={tasksOfService(id)} usage={usage} size={5} />
+      </div>
+      <Tabs
+        label="More about this service"
+        panels={{
+          Logs: mayReadLogs(rights, service) && <Logs id={id} />,
+          Traffic: <Traffic service={service} />,
+          Backends: <Backends service={service} />,
+          Events: <Events about={{ type: "service", name }} />,
+          Specification: detail && <Specification settings={detail.spec} />,
+        }}
+      />
+    </div>
   );
 }

@@ -1,4 +1,5 @@
 // Tasks as squares, and as a table.
+import { useEffect, useState } from "preact/hooks";
 import { ago, byName, facts, search } from "./format";
 import { Section, Table, useSearch } from "./parts";
 import { nodeName } from "./store";
@@ -99,7 +100,23 @@ export function Legend() {
   );
 }
 
+/** Counts down to a restart. */
+function Countdown({ restart }: { restart: NonNullable<Task["restart"]> }) {
+  const [now, setNow] = useState(Date.now);
+  useEffect(() => {
+    const ticks = setInterval(() => setNow(Date.now()), 1000);
+    return () => clearInterval(ticks);
+  }, []);
+  const seconds = Math.ceil((restart.at - now) / 1000);
+  return (
+    <>
+      Restart {restart.number} {seconds > 0 ? `begins in ${seconds} s` : "is due"}.
+    </>
+  );
+}
+
 function taskRow(task: Task, usage?: Usage) {
+  const node = placeOf(task);
   return (
     <tr key={task.id}>
       <th scope="row">
@@ -114,26 +131,34 @@ function taskRow(task: Task, usage?: Usage) {
       <td class="nowrap">
         <Square look={look(task)} /> {look(task)} <small class="dim">{ago(task.at)}</small>
       </td>
-      <td>{task.node ? <a href={`#/nodes/${task.node}`}>{nodeName(task.node)}</a> : "none"}</td>
+      <td>{node ? <a href={`#/nodes/${node}`}>{nodeName(node)}</a> : <span class="dim">not placed</span>}</td>
       {usage && <td>{loadText(usage.tasks[task.id])}</td>}
       <td class="text">
-        {task.message ?? task.health}
+        {task.restart ? <Countdown restart={task.restart} /> : (task.message ?? task.health)}
         {task.failed && !hasFailed(task) && <p class="note">An earlier task {lastFailure(task)}</p>}
       </td>
     </tr>
   );
 }
 
-export function TaskTable({ title, tasks, usage }: { title: string; tasks: Task[]; usage?: Usage }) {
+interface TaskTableProps {
+  title: string;
+  tasks: Task[];
+  usage?: Usage;
+  size?: number;
+}
+
+export function TaskTable({ title, tasks, usage, size }: TaskTableProps) {
   const [query, field] = useSearch("tasks");
   const found = search(tasks, query, (task) => [task.name, nodeName(task.node), look(task)]);
   return (
-    <Section title={title} tools={field}>
+    <Section title={title} tools={field(tasks.length)}>
       <Table
         key={query}
         head={["Task", "State", "Node", ...(usage ? ["CPU and memory"] : []), "Details"]}
         rows={worstFirst(found)}
         row={(task) => taskRow(task, usage)}
+        size={size}
         empty="No tasks."
       />
     </Section>

@@ -69,6 +69,7 @@ export interface Task {
   canary?: boolean;
   deaf?: boolean;
   failed?: { count: number; at: number; node?: string; state: string; message?: string };
+  restart?: { number: number; at: number };
 }
 
 export interface Network {

@@ -89,6 +89,13 @@ export async function go(page, tab, link) {
   await page.locator("h1", { hasText: link }).waitFor();
 }
 
+/** Opens a tab of a service's page, which must then fit the screen. */
+export async function tab(page, name) {
+  await page.getByRole("tab", { name }).click();
+  await page.getByRole("tabpanel", { name }).waitFor();
+  assert.ok(await page.evaluate(() => document.documentElement.scrollHeight <= innerHeight));
+}
+
 export async function fitsTelephone(page) {
   await page.setViewportSize(TELEPHONE);
   await page.waitForFunction(

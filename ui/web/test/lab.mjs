@@ -15,6 +15,7 @@ import {
   sees,
   sh,
   signIn,
+  tab,
   TELEPHONE,
 } from "./browser.mjs";
 
@@ -84,15 +85,19 @@ test("a service shows earlier requests, backends, logs and events", async () => 
   await sh(
     "shoal exec shop.1 load -n 240 http://web/; shoal exec shop.1 load -n 7 http://web:81/; shoal exec web.1 load -n 3 http://db/; true",
   );
-  await go(page, "Overview", "web");
-  await sees(page, "240 connections");
-  await sees(page, "7 errors");
+  await go(page, "Services", "web");
+  await sees(section(page, "Replicas"), /\d [kKM]i?B/);
+  for (const slot of [1, 2, 3, 4]) await sees(section(page, "Logs"), `web.${slot} serving`);
+  assert.equal(await page.getByRole("searchbox").count(), 0);
+  await tab(page, "Backends");
   await sees(section(page, "Backends"), "node1, node2, node3, node4, node5");
   await sees(section(page, "Backends"), /web\.1 .* web\.4 /);
-  for (const slot of [1, 2, 3, 4]) await sees(section(page, "Logs"), `web.${slot} serving`);
-  await sees(section(page, "Who connects"), "shop");
+  await page.keyboard.press("ArrowRight");
   await sees(section(page, "events"), "running");
-  await sees(section(page, "Replicas"), /\d [kKM]i?B/);
+  await tab(page, "Traffic");
+  await sees(page, "240 connections");
+  await sees(page, "7 errors");
+  await sees(section(page, "Who connects"), "shop");
   await picture(page, "service");
   await isAccessible(page);
   await fitsTelephone(page);
@@ -100,10 +105,11 @@ test("a service shows earlier requests, backends, logs and events", async () => 
 
 test("a worker looks healthy, and global replicas have their nodes' names", async () => {
   await go(page, "Overview", "gateway");
-  await sees(section(page, "Backends"), "no replica listens for connections");
-  assert.equal(await section(page, "Backends").locator(".error").count(), 0);
   await sees(section(page, "Replicas"), "gateway@node2");
   await sees(section(page, "Logs"), "gateway@node2 waiting");
+  await tab(page, "Backends");
+  await sees(section(page, "Backends"), "no replica listens for connections");
+  assert.equal(await section(page, "Backends").locator(".error").count(), 0);
 });
 
 test("log lines are in the order of their times, however they arrive", async () => {
@@ -135,9 +141,7 @@ test("networks show a path, and drops with their reason", async () => {
 
 test("the keyboard alone finds and scales a service", async () => {
   const { keyboard } = page;
-  await go(page, "Overview");
-  await keyboard.press("/");
-  await keyboard.type("shop");
+  await go(page, "Services");
   await tabTo("shop");
   await keyboard.press("Enter");
   await sees(page, "Scale…");
@@ -192,6 +196,7 @@ test("each fault is named once, on the first screen", async () => {
     "The update of shop failed",
   ];
   for (const fault of faults) await sees(page, fault);
+  await sees(page, "services have a problem");
   await sees(page.locator(".problem", { hasText: "mailer" }), "Last output: no SMTP_HOST");
   // The machine that runs the test may cause warnings of its own.
   await page.waitForFunction(
@@ -212,6 +217,8 @@ test("a crash loop's page doesn't send its reader elsewhere for the logs", async
   await go(page, "Overview", "mailer");
   await sees(page, "find the cause in the logs below");
   await sees(section(page, "Logs"), "no SMTP_HOST");
+  await sees(section(page, "Replicas"), /Restart \d+ (begins in \d+ s|is due)/);
+  await tab(page, "Logs");
   await fitsTelephone(page);
   await go(page, "Overview");
 });

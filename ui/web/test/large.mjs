@@ -2,7 +2,7 @@
 // ui/browser_test.go fakes that cluster.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { button, fitsTelephone, go, open, section, sees } from "./browser.mjs";
+import { button, fitsTelephone, go, open, section, sees, tab } from "./browser.mjs";
 
 const { SHOAL_PAGE, SHOAL_MARKUP } = process.env;
 const page = await open(SHOAL_PAGE);
@@ -22,18 +22,29 @@ test("a lost rack is one problem, and search finds one service of 10,000", async
   const grid = section(page, "What runs where");
   await button(grid, "Next").click();
   await sees(grid, "21–40 of 10,000");
-  await grid.getByRole("searchbox").fill("service9876");
+  await page.keyboard.press("/");
+  await page.keyboard.type("service9876");
   await sees(grid, "service9876");
   assert.equal(await grid.locator("tbody tr").count(), 1);
   await grid.getByRole("searchbox").fill("");
 });
 
 test("a service", async () => {
+  await go(page, "Services");
+  await page.getByRole("searchbox").fill("<img");
+  await check("Services");
   await go(page, "Overview", SHOAL_MARKUP);
+  await check("Canary", "Update", "Replicas", "Logs");
+  await tab(page, "Traffic");
   await sees(page, "950 connections"); // one on each node that is up
-  await sees(page, "Search to see 900 more nodes.");
-  await check("Canary", "Update", "Replicas", "Routes", "Backends", "Logs", "Who connects", "events");
+  await check("Routes", "Who connects");
+  await tab(page, "Events");
+  await check("events");
+  await tab(page, "Specification");
   await check("Specification");
+  await tab(page, "Backends");
+  await sees(page, "Search to see 900 more nodes.");
+  await check("Backends");
   await section(page, "Backends").getByRole("searchbox").fill("node949");
   await sees(section(page, "Backends"), /^node949$/);
   await button(page, "Restart…").click();

@@ -13,6 +13,7 @@ import {
   sees,
   sh,
   signIn,
+  tab,
 } from "./browser.mjs";
 
 const changes = (page) => page.getByRole("button", { name: "…" }).count();
@@ -27,10 +28,11 @@ async function signedIn(user) {
 /** Opens a service, and checks whether its changes and logs are offered. */
 async function offers(page, service, want) {
   await go(page, "Stacks", service);
+  if (want) await sees(section(page, "Logs"), "started");
+  await tab(page, "Specification");
   await sees(section(page, "Specification"), "PASSWORD");
   assert.equal((await changes(page)) > 0, want);
-  if (want) await sees(section(page, "Logs"), "started");
-  else assert.equal(await section(page, "Logs").count(), 0);
+  assert.equal(await page.getByRole("tab", { name: "Logs" }).count(), Number(want));
   assert.doesNotMatch(await page.innerText("body"), /hunter2/);
 }
 
