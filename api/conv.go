@@ -64,7 +64,7 @@ func Network(n spec.Network) *shoalv1.Network {
 		IpRanges: texts(n.IPRanges), Vni: n.VNI, Mtu: int32(n.MTU), Internal: n.Internal, Options: n.Options, Version: n.Version, CreatedMs: n.Created, Node: n.Node, Policy: n.Policy, Encrypted: n.Encrypted, Unattachable: n.Unattachable,
 		Reserved: reserved(n.Reserved), IpamOptions: n.IPAMOptions,
 		Configs: networkConfigs(n.Configs), ConfigFrom: n.ConfigFrom, Parents: n.Parents,
-		Encrypting: n.Encrypting, Converted: n.Converted}
+		Encrypting: n.Encrypting, Converted: n.Converted, Asked: askedNetwork(n.Asked), ByWorker: n.ByWorker}
 }
 
 func reserved(in map[string]netip.Addr) (out map[string]string) {
@@ -98,6 +98,7 @@ func ToNetwork(n *shoalv1.Network) (spec.Network, error) {
 		Internal: n.GetInternal(), Options: n.GetOptions(), Version: n.GetVersion(), Created: n.GetCreatedMs(), Node: n.GetNode(), Policy: n.GetPolicy(), Encrypted: n.GetEncrypted(), Unattachable: n.GetUnattachable()}
 	out.IPAMOptions, out.ConfigFrom, out.Parents = n.GetIpamOptions(), n.GetConfigFrom(), n.GetParents()
 	out.Encrypting, out.Converted = n.GetEncrypting(), n.GetConverted()
+	out.Asked, out.ByWorker = ToAskedNetwork(n.GetAsked()), n.GetByWorker()
 	var err error
 	if out.Configs, err = toNetworkConfigs(n.GetConfigs()); err != nil {
 		return out, err
@@ -453,7 +454,7 @@ func ToStopping(s *shoalv1.Stopping) *spec.Stopping {
 func Task(t spec.Task) *shoalv1.Task {
 	out := &shoalv1.Task{Id: t.ID, Name: t.Name, Service: t.Service, Slot: int32(t.Slot), Node: t.Node, Spec: TaskSpec(t.Spec), Desired: t.Desired,
 		Status: TaskStatus(t.Status), Version: t.Version, CreatedMs: t.Created, NotBeforeMs: t.NotBefore, Attempt: int32(t.Attempt), Ports: Ports(t.Ports), ListenWithinMs: t.ListenWithin.Milliseconds(), Run: int32(t.Run), Stopping: Stopping(t.Stopping), Unready: t.Unready,
-		Docker: t.Docker}
+		Docker: t.Docker, ByWorker: t.ByWorker}
 	for _, a := range t.Attachments {
 		out.Attachments = append(out.Attachments, &shoalv1.Attachment{Network: a.Network, Addrs: texts(a.Addrs), Aliases: a.Aliases, Iface: a.Iface, Leaving: a.Leaving, Joined: a.Joined, Fixed: a.Fixed, Mac: a.MAC, Service: a.Service,
 			Links: a.Links, Tenure: a.Tenure})
@@ -466,6 +467,7 @@ func ToTask(t *shoalv1.Task) (spec.Task, error) {
 	out := spec.Task{ID: t.GetId(), Name: t.GetName(), Service: t.GetService(), Slot: int(t.GetSlot()), Node: t.GetNode(),
 		Desired: t.GetDesired(), Version: t.GetVersion(), Created: t.GetCreatedMs(), NotBefore: t.GetNotBeforeMs(), Attempt: int(t.GetAttempt()), ListenWithin: time.Duration(t.GetListenWithinMs()) * time.Millisecond,
 		Run: int(t.GetRun()), Stopping: ToStopping(t.GetStopping()), Unready: t.GetUnready(), Docker: t.GetDocker()}
+	out.ByWorker = t.GetByWorker()
 	var err error
 	if out.Spec, err = ToTaskSpec(t.GetSpec()); err != nil {
 		return out, fmt.Errorf("task %s: %w", out.Name, err)

@@ -134,10 +134,13 @@ func (c *Client) Tasks(ctx context.Context, req *shoalv1.ListTasksRequest) ([]*s
 
 // Task finds one task as a person names it: its name, its ID or the beginning
 // of it, or SERVICE.SLOT for the newest task there. One that runs goes before
-// one that has ended.
+// one that has ended. Of several nodes' containers with one name, that of the agent's node comes first.
 func (c *Client) Task(ctx context.Context, ref string) (*shoalv1.Task, error) {
 	all, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{All: true})
 	if err != nil {
+		return nil, err
+	}
+	if all, err = c.ownFirst(ctx, all, ref); err != nil {
 		return nil, err
 	}
 	return PickTask(all, ref)
@@ -183,6 +186,10 @@ func PickTask(all []*shoalv1.Task, ref string) (*shoalv1.Task, error) {
 			return 2
 		}
 		return 0
+	}
+	all, err := withoutNamesakes(all, ref)
+	if err != nil {
+		return nil, err
 	}
 	var best *shoalv1.Task
 	ambiguous := false

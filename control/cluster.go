@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	encryptionleader "github.com/shoalnet/shoal/internal/feature/encryption/onleader"
@@ -37,6 +38,7 @@ func (s *clusterCalls) ShowCluster(
 		if step := st.Encryption().All; step != spec.EncryptDone {
 			resp.Encrypting, resp.EncryptingWaits = step, s.steps.Cluster(st)
 		}
+		resp.ContainerScope, resp.RemoteChange = set.ContainerScope, api.RemoteChange(set.RemoteChange)
 		resp.Settings = &shoalv1.ClusterSettings{
 			TaskHistory: new(set.History()), SnapshotEntries: set.SnapshotEntries, TrailingEntries: set.TrailingEntries,
 			Docker: set.Docker, Version: set.Version, UpdatedMs: set.Updated,
@@ -52,7 +54,7 @@ func (s *clusterCalls) UpdateCluster(
 	ctx context.Context, req *connect.Request[shoalv1.UpdateClusterRequest],
 ) (*connect.Response[shoalv1.UpdateClusterResponse], error) {
 	in := cmp.Or(req.Msg.GetSettings(), &shoalv1.ClusterSettings{})
-	cmd := &state.UpdateCluster{Version: req.Msg.GetVersion(), Settings: state.Settings{
+	cmd := &state.UpdateCluster{Version: req.Msg.GetVersion(), ContainerScope: req.Msg.GetContainerScope(), Settings: state.Settings{
 		TaskHistory: in.TaskHistory, SnapshotEntries: in.GetSnapshotEntries(), TrailingEntries: in.GetTrailingEntries(),
 		Docker: in.GetDocker(), Updated: time.Now().UnixMilli(),
 	}}

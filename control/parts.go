@@ -112,7 +112,7 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 	s.Authority = add(m, trust.New(h, cfg.Node, s.Nodes, monitor))
 	s.Networks = networks.New(h, s.Steps, cfg.HostRoutes)
 	s.Services = services.New(h, found, s.Routes)
-	s.Containers = attached.New(h, s.Services)
+	s.Containers = attached.New(h, s.Services, s.Networks)
 	s.Blobs = blobs.New(h)
 	s.Drafts = drafts.New(h, drafts.Config{
 		Users: s.Users, Services: s.Services, HostRoutes: cfg.HostRoutes, Allowed: m.levels.allowed,

@@ -43,7 +43,7 @@ func TestWhoMay(t *testing.T) {
 			"/shoal.v1.Control/ProxyCertificates", "/shoal.v1.Control/ProxyChallenges",
 			"/shoal.v1.Control/RecordAudit", "/shoal.v1.Control/Authorize", "/shoal.v1.Control/ReadView",
 			"/shoal.v1.Control/CheckImages", "/shoal.v1.Control/RenewLeases", "/shoal.v1.Control/Adopt",
-			"/shoal.v1.Control/ConfigureNetwork"},
+			"/shoal.v1.Control/ConfigureNetwork", "/shoal.v1.Control/ListOwnNetworks", "/shoal.v1.Control/ChangeOwnNetwork"},
 		Removed: {},
 	} {
 		may := map[string]bool{}

@@ -88,6 +88,10 @@ type Network struct {
 	// option parent of each node that has a config, by node ID.
 	ConfigFrom string            `json:"config_from,omitempty" level:"19"`
 	Parents    map[string]string `json:"parents,omitempty" level:"19"`
+	// Asked is nil unless a client of Docker's API or a stack file has made it.
+	Asked *AskedNetwork `json:"asked,omitempty" level:"24"`
+	// ByWorker is set of a bridge that its worker has made. Other nodes find it only by its ID.
+	ByWorker bool `json:"by_worker,omitempty" level:"24"`
 }
 
 // Clone returns a deep copy.
@@ -95,6 +99,7 @@ func (n Network) Clone() Network {
 	n.Labels, n.Options, n.Reserved = maps.Clone(n.Labels), maps.Clone(n.Options), maps.Clone(n.Reserved)
 	n.IPAMOptions, n.Configs, n.Parents = maps.Clone(n.IPAMOptions), maps.Clone(n.Configs), maps.Clone(n.Parents)
 	n.Subnets, n.Gateways, n.IPRanges = slices.Clone(n.Subnets), slices.Clone(n.Gateways), slices.Clone(n.IPRanges)
+	n.Asked = n.Asked.Clone()
 	return n
 }
 

@@ -186,8 +186,11 @@ type Task struct {
 	Stopping *Stopping `json:"stopping,omitempty" level:"3"`
 	// Unready is why an attached container can't serve, according to its owner: "paused".
 	Unready string `json:"unready,omitempty" level:"7"`
-	// Docker is the container as a client of Docker's API posted it, in JSON. Only that API reads it.
+	// Docker is the container as a client of Docker's API posted it, in JSON. Only that API reads it. The name of a
+	// task that has it belongs to its node.
 	Docker string `json:"docker,omitempty" level:"10"`
+	// ByWorker is set of a container that its worker has made. On the default network, its names count only on its node.
+	ByWorker bool `json:"by_worker,omitempty" level:"24"`
 }
 
 // ServiceName returns the name of the task's service, with which its own name begins; "" if it has none.

@@ -107,7 +107,9 @@ type Endpoint struct {
 	Tenure uint64 `json:"tenure,omitempty"`
 	// Groups are the multicast groups that the task has joined, on a network that carries them. They are sorted.
 	Groups []netip.Addr `json:"groups,omitempty"`
-	Node   string       `json:"-"` // set by the reader, from whose record it is
+	// ByWorker is that of the [Task].
+	ByWorker bool   `json:"by_worker,omitempty"`
+	Node     string `json:"-"` // set by the reader, from whose record it is
 }
 
 // Key identifies an endpoint within the cluster.
@@ -118,7 +120,7 @@ func (e Endpoint) Equal(o Endpoint) bool { return e.State == o.State && e.equalB
 
 func (e *Endpoint) equalButState(o *Endpoint) bool {
 	return e.Task == o.Task && e.TaskName == o.TaskName && e.Hostname == o.Hostname && e.Service == o.Service &&
-		e.Slot == o.Slot && e.Network == o.Network && e.Node == o.Node && e.Tenure == o.Tenure &&
+		e.Slot == o.Slot && e.Network == o.Network && e.Node == o.Node && e.Tenure == o.Tenure && e.ByWorker == o.ByWorker &&
 		slices.Equal(e.Addrs, o.Addrs) && slices.Equal(e.Aliases, o.Aliases) && slices.Equal(e.Groups, o.Groups)
 }
 

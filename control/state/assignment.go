@@ -154,7 +154,7 @@ func (s *State) addServices(a *Delta, has, had map[string]bool) {
 // told returns what all nodes on its networks get of a service. Only those with its tasks get its variables, its
 // registry login and the options of its volumes, as part of the tasks.
 func told(v spec.Service) spec.Service {
-	v.Previous, v.Update, v.Spec.Docker, v.Canary = nil, nil, "", toldCanary(v.Canary)
+	v.Previous, v.Update, v.Spec.Docker, v.Canary = nil, nil, v.Spec.PostedForNodes(), toldCanary(v.Canary)
 	v.SlotAddrs = nil // they change without the service's version
 	t := &v.Spec.Task
 	t.Env, t.RegistryAuth = nil, ""

@@ -21,6 +21,8 @@ func (s *State) Attachable(node, ref string) (spec.Network, error) {
 		return spec.Network{}, err
 	case !w.Wired():
 		return spec.Network{}, failf(ErrInvalid, "network %s has no addresses: attach containers to an overlay network", w.Name)
+	case w.Driver == spec.DriverBridge && w.Node != node:
+		return spec.Network{}, failf(ErrInvalid, "network %s is a bridge on node %s: use an overlay network", w.Name, s.nodeName(w.Node))
 	case w.OnLAN():
 		return spec.Network{}, failf(ErrInvalid, "containers of other programs can't be attached to network %s: "+
 			"use their runtime's own driver %s", w.Name, w.Driver)
@@ -90,7 +92,8 @@ func (s *State) FreeAddress(network string, subnet netip.Prefix, last netip.Addr
 }
 
 // CheckAttachedName tells why a container on a node can't have a name or an alias on a network
-// (ID). served is set if the name is that of a service which selects the container.
+// (ID). served is set if the name is that of a service which selects the container. The containers of Docker's API share
+// their names with each other, as in a swarm.
 func (s *State) CheckAttachedName(node, network, name string, t spec.TaskSpec) (served bool, err error) {
 	w := s.networks[network]
 	if w == nil {
@@ -114,7 +117,7 @@ func (s *State) CheckAttachedName(node, network, name string, t spec.TaskSpec) (
 		return false, failf(ErrExists, "name %s could hide a host outside of the cluster, so only containers on managers can have it: use a name without dots", name)
 	}
 	for _, o := range s.tasks {
-		if o.answersTo(network, name) {
+		if o.answersTo(network, name) && !w.hidesNames(o.ByWorker) && (t.Owner.Foreign() || o.Docker == "") {
 			return false, failf(ErrExists, "task %s has the name %s on network %s: choose another", o.Name, name, w.Name)
 		}
 	}

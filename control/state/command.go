@@ -73,6 +73,8 @@ type Command struct {
 	RenameTask *RenameTask `json:"rename_task,omitempty" level:"3"`
 	UpdateTask *UpdateTask `json:"update_task,omitempty" level:"5"`
 
+	NoteRemoteChange *spec.RemoteChange `json:"note_remote_change,omitempty" level:"24"`
+
 	SetEncryption *SetEncryption `json:"set_encryption,omitempty" level:"6"`
 	Convert       *Convert       `json:"convert,omitempty" level:"20"`
 
@@ -136,6 +138,8 @@ type CreateNetwork struct {
 	IPv6 bool `json:"ipv6,omitempty" level:"10"`
 	// IPv4 adds one from the pools if it has only subnets of IPv6, and isn't on a LAN.
 	IPv4 bool `json:"ipv4,omitempty" level:"23"`
+	// Engine is the ID of the node at whose Docker socket it is made. Bridges of other nodes may then have its name.
+	Engine string `json:"engine,omitempty" level:"24"`
 }
 
 // RemoveNetwork removes a network that nothing uses.
@@ -215,6 +219,8 @@ type CreateTask struct {
 	Docker string `json:"docker,omitempty" level:"10"`
 	// Adopted is set for a container that its node had before it joined.
 	Adopted *Adopted `json:"adopted,omitempty" level:"16"`
+	// ByWorker: see spec.Task.
+	ByWorker bool `json:"by_worker,omitempty" level:"24"`
 }
 
 // StopTask asks for the end of a task. A service's task is replaced by another,

@@ -126,7 +126,7 @@ func (t *task) wants() []spec.NetworkAttachment {
 // of a service first, or by the beginning of its ID.
 func (s *State) target(ref string) (*service, *task, error) {
 	_, isName := s.svcNames[ref]
-	_, isTask := s.taskNames[ref]
+	isTask := s.taskNames.has(ref)
 	if s.tasks[ref] != nil && s.idFirst(isName || isTask) {
 		isName, isTask = false, true
 	}
@@ -135,6 +135,9 @@ func (s *State) target(ref string) (*service, *task, error) {
 		return v, nil, nil
 	}
 	t, terr := s.task(ref)
+	if isTask && terr != nil { // several have the name
+		return nil, nil, terr
+	}
 	if terr != nil {
 		return nil, nil, &NotFoundError{"task or service", ref}
 	}
@@ -193,7 +196,7 @@ func (s *State) connectNetwork(c *ConnectNetwork) Result {
 		err = s.checkNames(add.Names(), nil)
 	}
 	if err == nil {
-		err = s.checkTaskClash(t.Name, []spec.NetworkAttachment{add})
+		err = s.checkTaskClash(t.Name, t.ByWorker, []spec.NetworkAttachment{add})
 	}
 	if err == nil {
 		err = s.onNode(t.Name, s.nodes[t.Node], want)

@@ -28,7 +28,7 @@ type lanEnv interface {
 	Cluster() (Cluster, bool)
 	node(ref string) (*node, error)
 	network(ref string) (*network, error)
-	checkNetworkName(name string) error
+	checkNetworkOf(n spec.Network, engine string) error
 	addNetwork(*network)
 	markNetwork(*network)
 	replanAll()

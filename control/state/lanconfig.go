@@ -42,7 +42,7 @@ func (cs configs) add(n spec.Network) Result {
 	case cs.count(on.ID) >= maxConfigs:
 		return fail(ErrExhausted, fmt.Errorf("node %s has %d config-only networks: remove some", on.Name, maxConfigs))
 	case w == nil:
-		if err := cs.env.checkNetworkName(n.Name); err != nil {
+		if err := cs.env.checkNetworkOf(spec.Network{Name: n.Name}, ""); err != nil {
 			return Result{Err: err}
 		}
 	}

@@ -49,24 +49,6 @@ func (s *State) unnameService(v *service) {
 	}
 }
 
-func (s *State) nameTask(t *task) {
-	if _, ok := s.taskNames[t.Name]; !ok {
-		s.taskFolds[strings.ToLower(t.Name)]++
-	}
-	s.taskNames[t.Name] = t.ID
-}
-
-func (s *State) unnameTask(t *task) {
-	if s.taskNames[t.Name] != t.ID {
-		return
-	}
-	delete(s.taskNames, t.Name)
-	low := strings.ToLower(t.Name)
-	if s.taskFolds[low]--; s.taskFolds[low] == 0 {
-		delete(s.taskFolds, low)
-	}
-}
-
 // newName refuses a name that valid rejects, or that one of taken has but
 // for its case.
 func (s *State) newName(kind, name string, valid func(kind, name string) error, taken func(string) (other string)) error {
@@ -106,18 +88,34 @@ func (s *State) checkServiceName(name string) error {
 	})
 }
 
-func (s *State) checkNetworkName(name string) error {
-	return s.newName("network", name, spec.ValidateNewName, func(name string) string { return folded(s.netNames, name) })
+// checkNetworkOf checks a new network's name. engine is as in CreateNetwork.
+func (s *State) checkNetworkOf(n spec.Network, engine string) error {
+	other := networkRival(s.networks, n, engine)
+	if other == n.Name {
+		return failf(ErrExists, "network %s exists already", n.Name)
+	}
+	return s.newName("network", n.Name, spec.ValidateNewName, func(string) string { return other })
 }
 
-// checkTaskName checks a new name that has passed validTaskName.
-func (s *State) checkTaskName(name string) error {
+// checkTaskName checks a name that has passed validTaskName, for a task that is new or is renamed.
+func (s *State) checkTaskName(t *task, name string) error {
+	other := s.taskNames.rival(t, name, s.rules)
+	if other != nil && other.Name == name {
+		where, ref := "", name
+		if n := s.nodes[other.Node]; n != nil {
+			where = " on node " + n.Name
+		}
+		if len(s.taskNames.named(name)) > 1 {
+			ref = other.ID
+		}
+		return failf(ErrExists, "name %s is taken by task %s%s: remove it with %s", name, other.ID, where, advice.RemoveTask.For(ref))
+	}
 	noAddress := func(kind, name string) error { return spec.NewName{Kind: kind, Name: name}.Validate() }
-	return s.newName("task", name, noAddress, func(name string) string {
-		if s.taskFolds[strings.ToLower(name)] == 0 {
+	return s.newName("task", name, noAddress, func(string) string {
+		if other == nil {
 			return ""
 		}
-		return folded(s.taskNames, name)
+		return other.Name
 	})
 }
 
@@ -214,7 +212,7 @@ func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
 		}
 		for _, a := range t.wants() {
 			as, ok := aliases(sp, a.Network)
-			if w := s.networks[a.Network]; !ok || !w.Wired() {
+			if w := s.networks[a.Network]; !ok || !w.Wired() || w.hidesNames(t.ByWorker) {
 				continue
 			}
 			if s.selects(sp, t.Node, *t.Spec) {
@@ -245,7 +243,7 @@ func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
 }
 
 // checkTaskClash refuses to give a task names that a service has on one of nets.
-func (s *State) checkTaskClash(task string, nets []spec.NetworkAttachment) error {
+func (s *State) checkTaskClash(task string, byWorker bool, nets []spec.NetworkAttachment) error {
 	if s.rules < levels.Names {
 		return nil
 	}
@@ -256,6 +254,9 @@ func (s *State) checkTaskClash(task string, nets []spec.NetworkAttachment) error
 		}
 		if err := s.checkNames(a.Names(), nil); err != nil {
 			return err
+		}
+		if w.hidesNames(byWorker) {
+			continue
 		}
 		var hit *service
 		var name string
@@ -278,14 +279,15 @@ func (s *State) checkTaskClash(task string, nets []spec.NetworkAttachment) error
 // before. All tasks are given, ended ones too.
 func Clashes(nodes []spec.Node, networks []spec.Network, services []spec.Service, tasks []spec.Task) []string {
 	var out []string
-	owners := map[string][]string{} // kind and folded name
-	add := func(kind, name string) {
-		k := kind + " " + strings.ToLower(name)
+	owners := map[string][]string{}          // kind and folded name
+	addOn := func(kind, name, node string) { // node is that which the name belongs to, if any
+		k := kind + " " + strings.ToLower(name) + " " + node
 		owners[k] = append(owners[k], name)
 		if a, ok := spec.ReadsAsAddress(name); ok {
 			out = append(out, fmt.Sprintf("the name of %s %s is the address %s to programs", kind, name, a))
 		}
 	}
+	add := func(kind, name string) { addOn(kind, name, "") }
 	for _, n := range nodes {
 		if n.Status != spec.NodeDown {
 			add("node", n.Name)
@@ -293,8 +295,11 @@ func Clashes(nodes []spec.Node, networks []spec.Network, services []spec.Service
 	}
 	names := map[string]string{}
 	for _, n := range networks {
-		add("network", n.Name)
-		names[n.ID] = n.Name
+		if names[n.ID] = n.Name; n.Driver == spec.DriverBridge {
+			addOn("network", n.Name, n.Node)
+		} else {
+			add("network", n.Name)
+		}
 	}
 	for _, v := range services {
 		add("service", v.Spec.Name)
@@ -303,13 +308,17 @@ func Clashes(nodes []spec.Node, networks []spec.Network, services []spec.Service
 		if t.Service != "" {
 			continue
 		}
-		add("task", t.Name)
+		if t.Docker != "" {
+			addOn("task", t.Name, t.Node)
+		} else {
+			add("task", t.Name)
+		}
 		if !t.Live() {
 			continue
 		}
 		for _, a := range t.Attachments {
 			for _, v := range services {
-				if a.Leaving == 0 && a.Iface != "" && v.On(a.Network) {
+				if a.Leaving == 0 && a.Iface != "" && v.On(a.Network) && (!t.ByWorker || names[a.Network] != spec.DefaultNetwork) {
 					if n := clash(v.Spec.Name, v.AliasesOn(a.Network), t.Name, a.Aliases); n != "" {
 						out = append(out, fmt.Sprintf("service %s and task %s both have the name %s on network %s", v.Spec.Name, t.Name, n, cmp.Or(names[a.Network], a.Network)))
 					}

@@ -92,7 +92,7 @@ func TestServiceAndTaskClash(t *testing.T) {
 	if err := connect("a", "web"); err == nil || err.Error() != "service web: task web has the name web on network a"+rm+"web'" {
 		t.Error(err)
 	}
-	id := c.s.taskNames["web"]
+	id := c.s.taskNames["web"][0].ID
 	refused(connect("b", id), "service web has the name web on network b: choose another")
 	refused(connect("a", "store"), "service store is on network a already")
 	sp := c.s.services[c.s.svcNames["store"]].Spec.Clone()
@@ -131,7 +131,7 @@ func TestRefs(t *testing.T) {
 	if err := taskOn(c, "c1"); err != nil {
 		t.Fatal(err)
 	}
-	id := c.s.taskNames["c1"]
+	id := c.s.taskNames["c1"][0].ID
 	if err := taskOn(c, id); err != nil {
 		t.Fatal(err)
 	}

@@ -82,10 +82,11 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	if n.ConfigOnly() {
 		return s.lans.configs().add(n)
 	}
-	if _, ok := s.netNames[n.Name]; ok {
-		return Result{Err: failf(ErrExists, "network %s exists already", n.Name)}
+	named := spec.Network{Name: n.Name, ByWorker: n.ByWorker}
+	if on, err := s.node(n.Node); err == nil && n.Driver == spec.DriverBridge {
+		named.Node = on.ID
 	}
-	if err := s.checkNetworkName(n.Name); err != nil {
+	if err := s.checkNetworkOf(named, c.Engine); err != nil {
 		return Result{Err: err}
 	}
 	if n.Driver == "" {
@@ -154,6 +155,9 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	}
 	if len(n.Gateways) > len(n.Subnets) {
 		return fail(ErrInvalid, fmt.Errorf("%d gateways for %d subnets", len(n.Gateways), len(n.Subnets)))
+	}
+	if n.Driver == spec.DriverBridge && c.Engine != "" {
+		taken = besideOtherBridges(taken, s.networks, n)
 	}
 	gws := make([]netip.Addr, len(n.Subnets))
 	copy(gws, n.Gateways)
@@ -259,7 +263,9 @@ func newNetwork(n spec.Network) (*network, error) {
 func (s *State) addNetwork(w *network) {
 	w.hosts, w.services, w.around = map[string]*node{}, map[string]*service{}, s.surroundings
 	s.networks[w.ID] = w
-	s.netNames[w.Name] = w.ID
+	if w.Driver != spec.DriverBridge {
+		s.netNames[w.Name] = w.ID
+	}
 	if w.Wired() {
 		s.vnis[w.VNI] = w.ID
 	}
@@ -269,9 +275,7 @@ func (s *State) addNetwork(w *network) {
 func (s *State) blocks(hostRoutes []netip.Prefix) []ipam.Block {
 	out := []ipam.Block{{Prefix: linkLocal, Reason: ipam.ByReserved, Holder: "link-local addresses"}}
 	for _, n := range s.networks {
-		for _, sub := range n.Subnets {
-			out = append(out, ipam.Block{Prefix: sub, Reason: ipam.ByNetwork, Holder: n.Name})
-		}
+		out = append(out, n.blocks()...)
 	}
 	for _, n := range s.nodes {
 		if n.Addr.IsValid() {
@@ -288,6 +292,18 @@ func (s *State) blocks(hostRoutes []netip.Prefix) []ipam.Block {
 		if p.IsValid() && p.Bits() > 0 {
 			out = append(out, ipam.Block{Prefix: p.Masked(), Reason: ipam.ByHostRoute})
 		}
+	}
+	return out
+}
+
+// blocks returns the network's subnets as taken.
+func (n *network) blocks() (out []ipam.Block) {
+	holder := n.Name
+	if n.ByWorker {
+		holder += " (" + n.ID + ", a bridge of a worker)"
+	}
+	for _, sub := range n.Subnets {
+		out = append(out, ipam.Block{Prefix: sub, Reason: ipam.ByNetwork, Holder: holder})
 	}
 	return out
 }
@@ -360,7 +376,9 @@ func (s *State) removeNetwork(c *RemoveNetwork) Result {
 		}
 	}
 	delete(s.networks, n.ID)
-	delete(s.netNames, n.Name)
+	if n.Driver != spec.DriverBridge {
+		delete(s.netNames, n.Name)
+	}
 	delete(s.vnis, n.VNI)
 	s.event("network", "remove", n.ID, n.Name, "driver", n.Driver)
 	out := n.Network

@@ -372,6 +372,10 @@ func (s *State) removeNode(c *RemoveNode) Result {
 	s.unnameNode(n.Name, n.ID)
 	s.changed, s.listed = s.index, s.index
 	s.event("node", "remove", n.ID, n.Name)
+	if s.rules >= levels.Engines {
+		s.reindex() // so that it hosts no network
+		s.removeNetworksOf(n.ID)
+	}
 	out := n.Node
 	return Result{Node: &out}
 }

@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -12,9 +13,9 @@ import (
 // planner keeps to it, and what carries a plan out checks it again.
 
 // occupied tells whether a task other than but keeps a slot of a service from having
-// another one now. Always false for services that are updated start-first.
+// another one now. Services that are updated start-first wait only for leases, addresses and predecessors.
 func (s *State) occupied(v *service, slot int, but *task) bool {
-	if s.writers.wait(v, slot, but, s.removed).Code != "" || s.slotAddrs().busy(v, slot) {
+	if s.writers.wait(v, slot, but, s.removed).Code != "" || s.slotAddrs().busy(v, slot) || s.succeeds(v) {
 		return true
 	}
 	if policy(v).Order != spec.StopFirst {
@@ -43,6 +44,28 @@ func (s *State) occupied(v *service, slot int, but *task) bool {
 		return true
 	}
 	return slices.ContainsFunc(s.volumes.formerWriters(v, slot), s.mayRun)
+}
+
+// predecessors counts the ending tasks of the removed services with a name. It leaves out lost tasks, which may never
+// report. Once the node of such a task is back, a stop-first service waits for it.
+func predecessors(removed map[string]*service, name string, same func(a, b string) bool) (ending int) {
+	for _, v := range removed {
+		if !same(v.Spec.Name, name) {
+			continue
+		}
+		for _, t := range v.tasks {
+			if t.holds() && t.Status.State != spec.TaskLost {
+				ending++
+			}
+		}
+	}
+	return ending
+}
+
+// succeeds reports whether a service's tasks wait for those of a removed service with its name. These may have its
+// volumes, its ports and its addresses.
+func (s *State) succeeds(v *service) bool {
+	return s.level >= levels.Successor && predecessors(s.removed, v.Spec.Name, s.sameName) > 0
 }
 
 // writeSame reports whether two templates write to the same directory or named volume.

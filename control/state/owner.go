@@ -58,7 +58,7 @@ func (s *State) updateAttached(t *task, c Attached) Result {
 			}
 		}
 	}
-	if err := s.checkTaskClash(t.Name, wants); err != nil {
+	if err := s.checkTaskClash(t.Name, false, wants); err != nil {
 		return fail(err)
 	}
 	for i := range as {

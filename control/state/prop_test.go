@@ -229,6 +229,7 @@ func TestRandomCommands(t *testing.T) {
 			},
 			"canary": c.randomCanary,
 			"cutOff": c.randomCutOff,
+			"engine": c.randomEngine,
 			"save":   c.save,
 			"anew":   c.anew,
 			"clocks": c.clocks,

@@ -87,7 +87,7 @@ func (r restorer) networks() error {
 		if err := n.Validate(); err != nil {
 			return err
 		}
-		if s.netNames[n.Name] != "" || s.networks[n.ID] != nil || (n.Wired() && s.vnis[n.VNI] != "") {
+		if s.netNames[n.Name] != "" && n.Driver != spec.DriverBridge || s.networks[n.ID] != nil || (n.Wired() && s.vnis[n.VNI] != "") {
 			return fmt.Errorf("network %s or its VNI %d is duplicated", n.Name, n.VNI)
 		}
 		w, err := newNetwork(n)

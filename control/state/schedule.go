@@ -204,7 +204,7 @@ func (s *State) createReplica(v *service, op ScheduleOp, now int64) bool {
 		Service: v.ID, Slot: op.Slot, Spec: new(v.Spec.Task), Desired: spec.DesiredRunning,
 		Version: s.index, Created: now, NotBefore: op.NotBefore, Attempt: op.Attempt,
 		Status: spec.TaskStatus{State: spec.TaskPending, Message: op.Message, Cause: op.Cause, At: now}}}
-	if _, taken := s.taskNames[t.Name]; taken {
+	if s.taskNames.has(t.Name) {
 		return false
 	}
 	whole := s.services[v.ID]

@@ -33,31 +33,26 @@ func (s *State) createService(c *CreateService) Result {
 	if err := s.checkServiceNames(sp, spec.ServiceSpec{}); err != nil {
 		return Result{Err: err}
 	}
-	ending := 0
-	for _, v := range s.removed {
-		if s.sameName(v.Spec.Name, sp.Name) {
-			// A lost task may never report; it must not keep the name for ever. Once its node
-			// is back, the new service's tasks wait for it, see occupied.
-			for _, t := range v.tasks {
-				if t.holds() && t.Status.State != spec.TaskLost {
-					ending++
-				}
-			}
+	ending := predecessors(s.removed, sp.Name, s.sameName)
+	refuse := func(err error) Result {
+		if ending > 0 { // these may have the addresses that it asks for
+			err = notYetf("service %s is being removed: %d of its tasks have not ended yet", sp.Name, ending)
 		}
+		return Result{Err: err}
 	}
-	if ending > 0 {
-		return Result{Err: notYetf("service %s is being removed: %d of its tasks have not ended yet", sp.Name, ending)}
+	if ending > 0 && s.rules < levels.Successor {
+		return refuse(nil)
 	}
 	v := &service{Service: spec.Service{ID: c.ID, Spec: sp, Version: s.index, Created: c.Created}, rev: s.index}
 	var u undo
 	spare(s.network, c.Spec.Networks, &u)
 	if err := s.slotAddrs().prepare(v, sp, &u); err != nil {
 		u.run()
-		return Result{Err: err}
+		return refuse(err)
 	}
 	if v.VIPs, err = s.vips(v.Service, sp, &u); err != nil {
 		u.run()
-		return Result{Err: err}
+		return refuse(err)
 	}
 	ports, ingress, err := s.ports(v.Service, sp)
 	var servers *spec.Outside

@@ -24,6 +24,10 @@ type Settings struct {
 	Docker  string `json:"docker,omitempty" level:"10"`
 	Version uint64 `json:"version,omitempty" level:"10"` // Raft index of the last change; 0: there was none
 	Updated int64  `json:"updated,omitempty" level:"10"` // Unix milliseconds
+	// ContainerScope is spec.ScopeNode, spec.ScopeCluster, or empty if nobody has chosen. RemoteChange is the last one of a
+	// single container. UpdateCluster.Settings changes neither.
+	ContainerScope string            `json:"container_scope,omitempty" level:"24"`
+	RemoteChange   spec.RemoteChange `json:"remote_change,omitzero" level:"24"`
 }
 
 // History returns TaskHistory, or its default.
@@ -43,10 +47,11 @@ func (s *State) Settings() Settings {
 
 // UpdateCluster replaces the cluster's settings.
 type UpdateCluster struct {
-	Settings      Settings `json:"settings,omitzero" level:"10"`
-	Version       uint64   `json:"version,omitempty" level:"10"`        // refuse with ErrConflict if it is another; 0: any
-	PlainTCP      *bool    `json:"plain_tcp,omitempty" level:"23"`      // of the Cluster; nil: it stays
-	MeshIsolation string   `json:"mesh_isolation,omitempty" level:"23"` // of the Cluster; empty: it stays
+	Settings       Settings `json:"settings,omitzero" level:"10"`
+	Version        uint64   `json:"version,omitempty" level:"10"`         // refuse with ErrConflict if it is another; 0: any
+	PlainTCP       *bool    `json:"plain_tcp,omitempty" level:"23"`       // of the Cluster; nil: it stays
+	MeshIsolation  string   `json:"mesh_isolation,omitempty" level:"23"`  // of the Cluster; empty: it stays
+	ContainerScope string   `json:"container_scope,omitempty" level:"24"` // of the Settings; empty: it stays
 }
 
 func (s *State) updateCluster(c *UpdateCluster) Result {
@@ -56,6 +61,9 @@ func (s *State) updateCluster(c *UpdateCluster) Result {
 	if n := len(c.Settings.Docker); n > spec.MaxDocker {
 		return Result{Err: failf(ErrInvalid, "the cluster's settings have %d bytes: use %d at most", n, spec.MaxDocker)}
 	}
+	if err := spec.ValidateContainerScope(cmp.Or(c.ContainerScope, spec.ScopeCluster)); err != nil {
+		return Result{Err: failf(ErrInvalid, "%w", err)}
+	}
 	if c.MeshIsolation != "" && !s.cluster.Mesh {
 		return Result{Err: failf(ErrInvalid, "the cluster has no mesh, so the nodes' own firewalls decide what tasks reach: leave the isolation out")}
 	}
@@ -64,8 +72,10 @@ func (s *State) updateCluster(c *UpdateCluster) Result {
 		next.PlainTCP, next.MeshIsolation = *cmp.Or(c.PlainTCP, &s.cluster.PlainTCP), cmp.Or(c.MeshIsolation, next.MeshIsolation)
 		s.cluster, s.changed = &next, s.index
 	}
+	was := s.settings
 	s.settings = c.Settings
-	s.settings.Version = s.index
+	s.settings.Version, s.settings.RemoteChange = s.index, was.RemoteChange
+	s.settings.ContainerScope = cmp.Or(c.ContainerScope, was.ContainerScope)
 	s.event("cluster", "update", s.cluster.ID, s.cluster.ID)
 	return Result{}
 }

@@ -710,19 +710,25 @@ func checkInvariants(t tb, s *State) {
 			t.Fatalf("task %s is released, is to be removed and still there", id)
 		}
 		if x.Service != "" || x.Desired != spec.DesiredRemove {
-			if names[x.Name] != "" {
-				t.Fatalf("task name %s is there twice", x.Name)
+			key := x.Name
+			if x.Docker != "" {
+				key += " on " + x.Node
 			}
-			names[x.Name] = id
+			if names[key] != "" || !slices.Contains(s.taskNames.named(x.Name), x) {
+				t.Fatalf("task name %s is there twice, or isn't in the index", key)
+			}
+			names[key] = id
 		}
 		if x.Service != "" && s.services[x.Service] == nil {
 			t.Fatalf("task %s has lost its service", id)
 		}
 	}
 	netNames, vnis, nodeNames, numbers := map[string]string{}, map[uint32]string{}, map[string][]string{}, map[int]string{}
-	var subnets []netip.Prefix
+	subnets := map[string][]netip.Prefix{} // by the node of a bridge
 	for id, n := range s.networks {
-		netNames[n.Name] = id
+		if n.Driver != spec.DriverBridge {
+			netNames[n.Name] = id
+		}
 		if n.Wired() {
 			vnis[n.VNI] = id
 		}
@@ -731,10 +737,12 @@ func checkInvariants(t tb, s *State) {
 			own = givenOut(n.Network)
 		}
 		for _, p := range own {
-			if slices.ContainsFunc(subnets, p.Overlaps) {
-				t.Fatalf("subnet %s overlaps another", p)
+			for node, others := range subnets {
+				if (node == n.Node || node == "" || n.Node == "") && slices.ContainsFunc(others, p.Overlaps) {
+					t.Fatalf("subnet %s overlaps another", p)
+				}
 			}
-			subnets = append(subnets, p)
+			subnets[n.Node] = append(subnets[n.Node], p)
 		}
 		in := 0
 		for _, sp := range n.spaces {
@@ -769,7 +777,7 @@ func checkInvariants(t tb, s *State) {
 	}
 	for what, ok := range map[string]bool{
 		"publishers": maps.EqualFunc(publishers, s.publishers, slices.Equal[[]string]),
-		"task names": maps.Equal(names, s.taskNames), "folded task names": maps.Equal(folds(names), s.taskFolds), "removed": maps.Equal(removed, s.removed), "service names": maps.Equal(svcNames, s.svcNames),
+		"task names": len(names) == len(slices.Concat(slices.Collect(maps.Values(s.taskNames))...)), "removed": maps.Equal(removed, s.removed), "service names": maps.Equal(svcNames, s.svcNames),
 		"network names": maps.Equal(netNames, s.netNames), "VNIs": maps.Equal(vnis, s.vnis), "numbers": maps.Equal(numbers, s.numbers),
 		"published ports": maps.Equal(published, s.everywhere), "node names": maps.EqualFunc(nodeNames, s.nodeNames, slices.Equal[[]string]),
 	} {

@@ -27,6 +27,7 @@ func TestPackageStaysSmall(t *testing.T) {
 			{What: "lines", By: 10, Why: "the cluster's switch of plain TCP"},
 			{What: "lines", By: 470, Why: "the nodes' addresses, parked addresses, and the nodes that connect to backends"},
 			{What: "lines", By: 30, Why: "lost guards in a forecast, hosts below a wildcard, and the checks of level 23"},
+			{What: "lines", By: 210, Why: "names that belong to nodes, and services that follow a removed one"},
 			{What: "methods of State", By: 3, Why: "the accessor of the nodes' addresses, and what these and backends need of the state"},
 			{What: "fields of State", By: 1, Why: "the nodes' addresses"},
 			{What: "fields of State", By: 1, Why: "single writers"},

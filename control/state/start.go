@@ -104,7 +104,7 @@ func (s *State) regain(t *task, n *node) error {
 		k := slices.IndexFunc(t.Attachments, func(h spec.Attachment) bool { return h.Network == a.Network && h.Leaving == 0 })
 		nets[i].Addrs = t.Attachments[k].Addrs
 	}
-	if err := s.checkTaskClash(t.Name, nets); err != nil {
+	if err := s.checkTaskClash(t.Name, t.ByWorker, nets); err != nil {
 		return fmt.Errorf("task %s: %w", t.Name, err)
 	}
 	if err := s.onNode(t.Name, n, nets); err != nil {
@@ -151,17 +151,11 @@ func (s *State) renameTask(c *RenameTask) Result {
 	if c.Name == t.Name {
 		return Result{Err: failf(ErrInvalid, "task %s has that name already", t.Name)}
 	}
-	if id, ok := s.taskNames[c.Name]; ok {
-		return Result{Err: failf(ErrExists, "name %s is taken by task %s: remove it with %s", c.Name, id, advice.RemoveTask.For(c.Name))}
-	}
-	s.unnameTask(t) // its own name, but for its case, is free for it
-	err = s.checkTaskName(c.Name)
-	s.nameTask(t)
-	if err != nil {
+	if err := s.checkTaskName(t, c.Name); err != nil {
 		return Result{Err: err}
 	}
 	if t.holds() {
-		if err := s.checkTaskClash(c.Name, t.wants()); err != nil {
+		if err := s.checkTaskClash(c.Name, t.ByWorker, t.wants()); err != nil {
 			return Result{Err: fmt.Errorf("task %s: %w", c.Name, err)}
 		}
 		// Addresses are held by name.
@@ -169,10 +163,10 @@ func (s *State) renameTask(c *RenameTask) Result {
 			s.release(a.Network, a.Addrs, t.holder())
 		}
 	}
-	s.unnameTask(t)
+	s.taskNames.remove(t)
 	was := t.Name
 	t.Name = c.Name
-	s.nameTask(t)
+	s.taskNames.add(t)
 	if t.holds() {
 		for _, a := range t.Attachments {
 			_ = s.retake(a.Network, a.Addrs, t.holder()) // they were its own a moment ago

@@ -47,11 +47,10 @@ type State struct {
 	seq        uint64 // of tasks
 
 	// Indices; not part of a snapshot.
-	netNames  map[string]string   // name → ID
+	netNames  map[string]string   // name → ID, without bridges
 	svcNames  map[string]string   // without removed services
 	removed   map[string]*service // those that wait for their last task
-	taskNames map[string]string   // without standalone tasks that are being removed
-	taskFolds map[string]int      // how many of taskNames are this one in lower case
+	taskNames taskNames           // without standalone tasks that are being removed
 	nodeNames map[string][]string // a node that is down may share its name with its successor
 	vnis      map[uint32]string
 	numbers   map[int]string
@@ -161,7 +160,7 @@ func New() *State {
 		rules:    Level,
 		networks: map[string]*network{}, services: map[string]*service{}, tasks: map[string]*task{}, nodes: map[string]*node{}, blobs: map[string]*spec.Blob{},
 		netNames: map[string]string{}, svcNames: map[string]string{}, removed: map[string]*service{},
-		taskNames: map[string]string{}, taskFolds: map[string]int{}, nodeNames: map[string][]string{}, vnis: map[uint32]string{}, numbers: map[int]string{},
+		taskNames: taskNames{}, nodeNames: map[string][]string{}, vnis: map[uint32]string{}, numbers: map[int]string{},
 		everywhere: map[string]bool{}, svcFolds: map[string]int{}, standalone: map[string]*task{}, position: map[string]int{},
 		audit: newAuditLog(), publishers: map[uint16][]string{},
 	}
@@ -190,7 +189,7 @@ func (s *State) Networks() []spec.Network {
 	for _, n := range s.networks {
 		out = append(out, n.Network)
 	}
-	slices.SortFunc(out, func(a, b spec.Network) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b spec.Network) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	return out
 }
 
@@ -204,11 +203,18 @@ func (s *State) Network(ref string) (spec.Network, error) {
 }
 
 func (s *State) network(ref string) (*network, error) {
-	if n := s.networks[ref]; n != nil && s.idFirst(s.netNames[ref] != "") {
-		return n, nil
+	byID := s.networks[ref]
+	if byID != nil && s.idFirst(true) {
+		return byID, nil
 	}
 	if id, ok := s.netNames[ref]; ok {
 		return s.networks[id], nil
+	}
+	if n, err := bridgeNamed(s.networks, ref); n != nil || err != nil {
+		return n, err
+	}
+	if byID != nil {
+		return byID, nil
 	}
 	return byPrefix("network", ref, s.networks, nil)
 }
@@ -372,11 +378,11 @@ func (s *State) Task(ref string) (spec.Task, error) {
 }
 
 func (s *State) task(ref string) (*task, error) {
-	if t := s.tasks[ref]; t != nil && s.idFirst(s.taskNames[ref] != "") {
+	if t := s.tasks[ref]; t != nil && s.idFirst(s.taskNames.has(ref)) {
 		return t, nil
 	}
-	if id, ok := s.taskNames[ref]; ok {
-		return s.tasks[id], nil
+	if s.taskNames.has(ref) {
+		return s.taskNames.find(ref)
 	}
 	return byPrefix("task", ref, s.tasks, nil)
 }
@@ -564,6 +570,9 @@ func (s *State) dispatch(c Command) Result {
 		return s.renameTask(c.RenameTask)
 	case c.UpdateTask != nil:
 		return s.updateTask(c.UpdateTask)
+	case c.NoteRemoteChange != nil:
+		s.settings.noteRemoteChange(*c.NoteRemoteChange, s.event)
+		return Result{}
 	case c.UpsertNode != nil:
 		return s.bindNode(s.upsertNode(c.UpsertNode))
 	case c.UpdateNode != nil:

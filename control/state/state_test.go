@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -249,7 +250,7 @@ func TestVIPs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return s.Apply(s.index+1, Command{CreateService: &CreateService{ID: "svcother0000", Spec: svcSpec("web", 1)}}).Err
+		return s.Apply(s.index+1, Command{CreateService: &CreateService{ID: "svcother0000", Spec: svcSpec("web", 1)}}.Stamped(levels.Successor-1)).Err
 	}
 	if err := taken(); !errors.Is(err, ErrInUse) {
 		t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
@@ -26,7 +25,7 @@ func (s *State) put(t *task) {
 		s.standalone[t.ID] = t
 	}
 	if t.Service != "" || t.Desired != spec.DesiredRemove {
-		s.nameTask(t)
+		s.taskNames.add(t)
 	}
 	if v := s.services[t.Service]; v != nil {
 		i, _ := slices.BinarySearchFunc(v.tasks, t, func(a, b *task) int {
@@ -49,7 +48,7 @@ func (s *State) forget(t *task) {
 	if t.Node != "" {
 		s.depart(departed{id: t.ID, node: t.Node})
 	}
-	s.unnameTask(t)
+	s.taskNames.remove(t)
 	if v := s.services[t.Service]; v != nil {
 		if i := slices.Index(v.tasks, t); i >= 0 {
 			v.tasks = slices.Delete(v.tasks, i, i+1)
@@ -85,7 +84,7 @@ func (s *State) end(t *task, desired string) {
 	}
 	t.Desired = desired
 	if t.Service == "" && desired == spec.DesiredRemove {
-		s.unnameTask(t)
+		s.taskNames.remove(t)
 	}
 	s.touchTask(t)
 }
@@ -146,15 +145,8 @@ func (s *State) createTask(c *CreateTask) Result {
 			}
 		}
 	}
-	if id, ok := s.taskNames[c.Name]; ok {
-		t, where := s.tasks[id], ""
-		if n := s.nodes[t.Node]; n != nil {
-			where = " on node " + n.Name
-		}
-		return Result{Err: failf(ErrExists, "name %s is taken by task %s%s: remove it with %s",
-			c.Name, id, where, advice.RemoveTask.For(c.Name))}
-	}
-	if err := s.checkTaskName(c.Name); err != nil {
+	named := &task{taskRecord: taskRecord{Docker: c.Docker}}
+	if err := s.checkTaskName(named, c.Name); err != nil {
 		return Result{Err: err}
 	}
 	if c.Spec.NetworkOf != "" {
@@ -176,7 +168,7 @@ func (s *State) createTask(c *CreateTask) Result {
 		err = s.checkNames(c.Spec.Names(), nil)
 	}
 	if err == nil {
-		err = s.checkTaskClash(c.Name, nets)
+		err = s.checkTaskClash(c.Name, c.ByWorker, nets)
 	}
 	if err != nil {
 		return Result{Err: fmt.Errorf("task %s: %w", c.Name, err)}
@@ -195,7 +187,8 @@ func (s *State) createTask(c *CreateTask) Result {
 	if n.Status == spec.NodeDown {
 		return Result{Err: failf(ErrInvalid, "task %s: node %s is down", c.Name, n.Name)}
 	}
-	if err := s.checkOwner(c, n); err != nil {
+	named.Node = n.ID // the name may belong to the node
+	if err := cmp.Or(s.checkTaskName(named, c.Name), s.checkOwner(c, n)); err != nil {
 		return Result{Err: err}
 	}
 	if err := cmp.Or(s.onNode(c.Name, n, nets), s.lans.checkTask(c.Name, n, c.Spec.Owner, nets)); err != nil {
@@ -217,7 +210,7 @@ func (s *State) createTask(c *CreateTask) Result {
 	}
 	t := &task{seq: s.seq + 1, taskRecord: taskRecord{ID: c.ID, Ports: ports, Name: c.Name, Spec: &ts,
 		Desired: spec.DesiredRunning, Status: spec.TaskStatus{State: spec.TaskAssigned, At: c.Created},
-		Version: s.index, Created: c.Created, Docker: c.Docker}}
+		Version: s.index, Created: c.Created, Docker: c.Docker, ByWorker: c.ByWorker}}
 	if s.rules >= spec.LevelContainers && slices.ContainsFunc(c.Ports, func(p spec.Port) bool { return p.Published == 0 }) {
 		t.asked = slices.Clone(c.Ports)
 	}
@@ -486,7 +479,7 @@ func (s *State) lose(t *task, now int64) {
 // task, on that network, with its addresses and names. A task may use fewer of them, as one without IPv6 does.
 func (s *State) Gave(e spec.Endpoint) bool {
 	t := s.tasks[e.Task]
-	if t == nil || !t.holds() || t.Node != e.Node || t.Name != e.TaskName {
+	if t == nil || !t.holds() || t.Node != e.Node || t.Name != e.TaskName || t.ByWorker && !e.ByWorker && e.Network == s.defaultNet {
 		return false
 	}
 	return slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool {

@@ -431,6 +431,10 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 		wait(why)
 	}
 	writer := p.s.writers.wait(sv.v, sp.slot, t, p.s.removed) // it may be of an earlier spec
+	if sp.stale == nil && p.s.succeeds(sv.v) {
+		wait(cmp.Or(writer, afterOld))
+		return
+	}
 	if sv.up.Order == spec.StopFirst || writer.Code != "" {
 		switch {
 		case sp.stale != nil && sp.stale.Node != "":

@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284, 0}
 }
 
 type Network struct {
@@ -110,6 +110,8 @@ type Network struct {
 	Converted       bool                      `protobuf:"varint,131,opt,name=converted,proto3" json:"converted,omitempty"`                                                                                                // it was created unencrypted, and has begun to turn encryption on
 	EncryptingWaits []string                  `protobuf:"bytes,132,rep,name=encrypting_waits,json=encryptingWaits,proto3" json:"encrypting_waits,omitempty"`                                                              // what the next step waits for; only in ListNetworks
 	Warnings        []string                  `protobuf:"bytes,160,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                                                   // of subnets that nodes are in; only in CreateNetwork and ListNetworks
+	Asked           *AskedNetwork             `protobuf:"bytes,170,opt,name=asked,proto3" json:"asked,omitempty"`                                                                                                         // absent: no client of Docker's API and no stack file has made it
+	ByWorker        bool                      `protobuf:"varint,171,opt,name=by_worker,json=byWorker,proto3" json:"by_worker,omitempty"`                                                                                  // a worker has made this bridge
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -324,6 +326,20 @@ func (x *Network) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *Network) GetAsked() *AskedNetwork {
+	if x != nil {
+		return x.Asked
+	}
+	return nil
+}
+
+func (x *Network) GetByWorker() bool {
+	if x != nil {
+		return x.ByWorker
+	}
+	return false
 }
 
 // NetworkConfig is what a config-only network has for one node.
@@ -5375,6 +5391,7 @@ type Task struct {
 	VolumeNote     string                 `protobuf:"bytes,21,opt,name=volume_note,json=volumeNote,proto3" json:"volume_note,omitempty"`                // told by the leader: it runs without earlier data, or its volume moves or can't move
 	Finding        *Finding               `protobuf:"bytes,22,opt,name=finding,proto3" json:"finding,omitempty"`                                        // told by the leader: why its program misses connections
 	Docker         string                 `protobuf:"bytes,23,opt,name=docker,proto3" json:"docker,omitempty"`                                          // JSON: the container as a client of Docker's API posted it; empty: none did
+	ByWorker       bool                   `protobuf:"varint,170,opt,name=by_worker,json=byWorker,proto3" json:"by_worker,omitempty"`                    // its worker has made it
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -5575,6 +5592,13 @@ func (x *Task) GetDocker() string {
 		return x.Docker
 	}
 	return ""
+}
+
+func (x *Task) GetByWorker() bool {
+	if x != nil {
+		return x.ByWorker
+	}
+	return false
 }
 
 // CutOff says why a ready node gets replicas only if no other fits.
@@ -6225,6 +6249,8 @@ type ShowClusterResponse struct {
 	ManagersDown    []string               `protobuf:"bytes,5,rep,name=managers_down,json=managersDown,proto3" json:"managers_down,omitempty"`            // names
 	Encrypting      string                 `protobuf:"bytes,130,opt,name=encrypting,proto3" json:"encrypting,omitempty"`                                  // step while the cluster turns encryption on: accept, send or refuse
 	EncryptingWaits []string               `protobuf:"bytes,131,rep,name=encrypting_waits,json=encryptingWaits,proto3" json:"encrypting_waits,omitempty"` // what the next step waits for
+	ContainerScope  string                 `protobuf:"bytes,170,opt,name=container_scope,json=containerScope,proto3" json:"container_scope,omitempty"`    // where Docker's socket looks for a name: node or cluster; empty: cluster, by default
+	RemoteChange    *RemoteChange          `protobuf:"bytes,171,opt,name=remote_change,json=remoteChange,proto3" json:"remote_change,omitempty"`          // the last one of a single container
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -6304,6 +6330,20 @@ func (x *ShowClusterResponse) GetEncrypting() string {
 func (x *ShowClusterResponse) GetEncryptingWaits() []string {
 	if x != nil {
 		return x.EncryptingWaits
+	}
+	return nil
+}
+
+func (x *ShowClusterResponse) GetContainerScope() string {
+	if x != nil {
+		return x.ContainerScope
+	}
+	return ""
+}
+
+func (x *ShowClusterResponse) GetRemoteChange() *RemoteChange {
+	if x != nil {
+		return x.RemoteChange
 	}
 	return nil
 }
@@ -6397,13 +6437,14 @@ func (x *SetAutolockResponse) GetKey() string {
 }
 
 type UpdateClusterRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Settings      *ClusterSettings       `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`                                         // all of them
-	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`                                          // refuse if the settings have another; 0: any
-	PlainTcp      *bool                  `protobuf:"varint,150,opt,name=plain_tcp,json=plainTcp,proto3,oneof" json:"plain_tcp,omitempty"`                // see Cluster; absent: it stays
-	MeshIsolation *bool                  `protobuf:"varint,160,opt,name=mesh_isolation,json=meshIsolation,proto3,oneof" json:"mesh_isolation,omitempty"` // the same
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Settings       *ClusterSettings       `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`                                         // all of them
+	Version        uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`                                          // refuse if the settings have another; 0: any
+	PlainTcp       *bool                  `protobuf:"varint,150,opt,name=plain_tcp,json=plainTcp,proto3,oneof" json:"plain_tcp,omitempty"`                // see Cluster; absent: it stays
+	MeshIsolation  *bool                  `protobuf:"varint,160,opt,name=mesh_isolation,json=meshIsolation,proto3,oneof" json:"mesh_isolation,omitempty"` // the same
+	ContainerScope string                 `protobuf:"bytes,170,opt,name=container_scope,json=containerScope,proto3" json:"container_scope,omitempty"`     // see ShowClusterResponse; empty: it stays
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UpdateClusterRequest) Reset() {
@@ -6464,6 +6505,13 @@ func (x *UpdateClusterRequest) GetMeshIsolation() bool {
 	return false
 }
 
+func (x *UpdateClusterRequest) GetContainerScope() string {
+	if x != nil {
+		return x.ContainerScope
+	}
+	return ""
+}
+
 type UpdateClusterResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -6508,6 +6556,11 @@ type ChangeOwnTaskRequest struct {
 	//
 	//	*ChangeOwnTaskRequest_Stop
 	//	*ChangeOwnTaskRequest_Start
+	//	*ChangeOwnTaskRequest_Create
+	//	*ChangeOwnTaskRequest_Rename
+	//	*ChangeOwnTaskRequest_Update
+	//	*ChangeOwnTaskRequest_Connect
+	//	*ChangeOwnTaskRequest_Disconnect
 	Change        isChangeOwnTaskRequest_Change `protobuf_oneof:"change"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6575,6 +6628,51 @@ func (x *ChangeOwnTaskRequest) GetStart() *StartTaskRequest {
 	return nil
 }
 
+func (x *ChangeOwnTaskRequest) GetCreate() *CreateTaskRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeOwnTaskRequest_Create); ok {
+			return x.Create
+		}
+	}
+	return nil
+}
+
+func (x *ChangeOwnTaskRequest) GetRename() *RenameTaskRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeOwnTaskRequest_Rename); ok {
+			return x.Rename
+		}
+	}
+	return nil
+}
+
+func (x *ChangeOwnTaskRequest) GetUpdate() *UpdateTaskRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeOwnTaskRequest_Update); ok {
+			return x.Update
+		}
+	}
+	return nil
+}
+
+func (x *ChangeOwnTaskRequest) GetConnect() *ConnectNetworkRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeOwnTaskRequest_Connect); ok {
+			return x.Connect
+		}
+	}
+	return nil
+}
+
+func (x *ChangeOwnTaskRequest) GetDisconnect() *DisconnectNetworkRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeOwnTaskRequest_Disconnect); ok {
+			return x.Disconnect
+		}
+	}
+	return nil
+}
+
 type isChangeOwnTaskRequest_Change interface {
 	isChangeOwnTaskRequest_Change()
 }
@@ -6587,12 +6685,43 @@ type ChangeOwnTaskRequest_Start struct {
 	Start *StartTaskRequest `protobuf:"bytes,3,opt,name=start,proto3,oneof"`
 }
 
+type ChangeOwnTaskRequest_Create struct {
+	Create *CreateTaskRequest `protobuf:"bytes,4,opt,name=create,proto3,oneof"` // the task's ID derives from the one that is given
+}
+
+type ChangeOwnTaskRequest_Rename struct {
+	Rename *RenameTaskRequest `protobuf:"bytes,5,opt,name=rename,proto3,oneof"`
+}
+
+type ChangeOwnTaskRequest_Update struct {
+	Update *UpdateTaskRequest `protobuf:"bytes,6,opt,name=update,proto3,oneof"`
+}
+
+type ChangeOwnTaskRequest_Connect struct {
+	Connect *ConnectNetworkRequest `protobuf:"bytes,7,opt,name=connect,proto3,oneof"`
+}
+
+type ChangeOwnTaskRequest_Disconnect struct {
+	Disconnect *DisconnectNetworkRequest `protobuf:"bytes,8,opt,name=disconnect,proto3,oneof"`
+}
+
 func (*ChangeOwnTaskRequest_Stop) isChangeOwnTaskRequest_Change() {}
 
 func (*ChangeOwnTaskRequest_Start) isChangeOwnTaskRequest_Change() {}
 
+func (*ChangeOwnTaskRequest_Create) isChangeOwnTaskRequest_Change() {}
+
+func (*ChangeOwnTaskRequest_Rename) isChangeOwnTaskRequest_Change() {}
+
+func (*ChangeOwnTaskRequest_Update) isChangeOwnTaskRequest_Change() {}
+
+func (*ChangeOwnTaskRequest_Connect) isChangeOwnTaskRequest_Change() {}
+
+func (*ChangeOwnTaskRequest_Disconnect) isChangeOwnTaskRequest_Change() {}
+
 type ChangeOwnTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"` // after create
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6627,6 +6756,469 @@ func (*ChangeOwnTaskResponse) Descriptor() ([]byte, []int) {
 	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
 }
 
+func (x *ChangeOwnTaskResponse) GetTask() *Task {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+type ChangeOwnNetworkRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID, the caller's own
+	// Types that are valid to be assigned to Change:
+	//
+	//	*ChangeOwnNetworkRequest_Create
+	//	*ChangeOwnNetworkRequest_Remove
+	Change        isChangeOwnNetworkRequest_Change `protobuf_oneof:"change"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeOwnNetworkRequest) Reset() {
+	*x = ChangeOwnNetworkRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeOwnNetworkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeOwnNetworkRequest) ProtoMessage() {}
+
+func (x *ChangeOwnNetworkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeOwnNetworkRequest.ProtoReflect.Descriptor instead.
+func (*ChangeOwnNetworkRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *ChangeOwnNetworkRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ChangeOwnNetworkRequest) GetChange() isChangeOwnNetworkRequest_Change {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+func (x *ChangeOwnNetworkRequest) GetCreate() *CreateNetworkRequest {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeOwnNetworkRequest_Create); ok {
+			return x.Create
+		}
+	}
+	return nil
+}
+
+func (x *ChangeOwnNetworkRequest) GetRemove() string {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeOwnNetworkRequest_Remove); ok {
+			return x.Remove
+		}
+	}
+	return ""
+}
+
+type isChangeOwnNetworkRequest_Change interface {
+	isChangeOwnNetworkRequest_Change()
+}
+
+type ChangeOwnNetworkRequest_Create struct {
+	Create *CreateNetworkRequest `protobuf:"bytes,2,opt,name=create,proto3,oneof"` // the network's ID derives from the one that is given
+}
+
+type ChangeOwnNetworkRequest_Remove struct {
+	Remove string `protobuf:"bytes,3,opt,name=remove,proto3,oneof"` // ID
+}
+
+func (*ChangeOwnNetworkRequest_Create) isChangeOwnNetworkRequest_Change() {}
+
+func (*ChangeOwnNetworkRequest_Remove) isChangeOwnNetworkRequest_Change() {}
+
+type ChangeOwnNetworkResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Network       *Network               `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"` // after create
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeOwnNetworkResponse) Reset() {
+	*x = ChangeOwnNetworkResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeOwnNetworkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeOwnNetworkResponse) ProtoMessage() {}
+
+func (x *ChangeOwnNetworkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeOwnNetworkResponse.ProtoReflect.Descriptor instead.
+func (*ChangeOwnNetworkResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *ChangeOwnNetworkResponse) GetNetwork() *Network {
+	if x != nil {
+		return x.Network
+	}
+	return nil
+}
+
+type ListOwnNetworksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID, the caller's own
+	Ref           string                 `protobuf:"bytes,2,opt,name=ref,proto3" json:"ref,omitempty"`   // of one network that its containers may be on; empty: its bridges
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListOwnNetworksRequest) Reset() {
+	*x = ListOwnNetworksRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListOwnNetworksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListOwnNetworksRequest) ProtoMessage() {}
+
+func (x *ListOwnNetworksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListOwnNetworksRequest.ProtoReflect.Descriptor instead.
+func (*ListOwnNetworksRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *ListOwnNetworksRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ListOwnNetworksRequest) GetRef() string {
+	if x != nil {
+		return x.Ref
+	}
+	return ""
+}
+
+type ListOwnNetworksResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Networks      []*Network             `protobuf:"bytes,1,rep,name=networks,proto3" json:"networks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListOwnNetworksResponse) Reset() {
+	*x = ListOwnNetworksResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListOwnNetworksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListOwnNetworksResponse) ProtoMessage() {}
+
+func (x *ListOwnNetworksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListOwnNetworksResponse.ProtoReflect.Descriptor instead.
+func (*ListOwnNetworksResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+}
+
+func (x *ListOwnNetworksResponse) GetNetworks() []*Network {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+// AskedNetwork is what a network's creator has asked for, where Shoal does otherwise (spec.AskedNetwork).
+type AskedNetwork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attachable    bool                   `protobuf:"varint,1,opt,name=attachable,proto3" json:"attachable,omitempty"`
+	Options       map[string]string      `protobuf:"bytes,2,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AskedNetwork) Reset() {
+	*x = AskedNetwork{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AskedNetwork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AskedNetwork) ProtoMessage() {}
+
+func (x *AskedNetwork) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AskedNetwork.ProtoReflect.Descriptor instead.
+func (*AskedNetwork) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+}
+
+func (x *AskedNetwork) GetAttachable() bool {
+	if x != nil {
+		return x.Attachable
+	}
+	return false
+}
+
+func (x *AskedNetwork) GetOptions() map[string]string {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+// RemoteChange is a call at one node's Docker socket that has changed a container of another node (spec.RemoteChange).
+type RemoteChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"` // ID
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Action        string                 `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"` // like stop or remove
+	Node          string                 `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`     // name of the container's node
+	From          string                 `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`     // name of the node of the call
+	Replica       bool                   `protobuf:"varint,6,opt,name=replica,proto3" json:"replica,omitempty"`
+	AtMs          int64                  `protobuf:"varint,7,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"` // in answers only
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoteChange) Reset() {
+	*x = RemoteChange{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoteChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoteChange) ProtoMessage() {}
+
+func (x *RemoteChange) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoteChange.ProtoReflect.Descriptor instead.
+func (*RemoteChange) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
+}
+
+func (x *RemoteChange) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *RemoteChange) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RemoteChange) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *RemoteChange) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *RemoteChange) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *RemoteChange) GetReplica() bool {
+	if x != nil {
+		return x.Replica
+	}
+	return false
+}
+
+func (x *RemoteChange) GetAtMs() int64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
+type NoteRemoteChangeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Change        *RemoteChange          `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteRemoteChangeRequest) Reset() {
+	*x = NoteRemoteChangeRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteRemoteChangeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteRemoteChangeRequest) ProtoMessage() {}
+
+func (x *NoteRemoteChangeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteRemoteChangeRequest.ProtoReflect.Descriptor instead.
+func (*NoteRemoteChangeRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
+}
+
+func (x *NoteRemoteChangeRequest) GetChange() *RemoteChange {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+type NoteRemoteChangeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteRemoteChangeResponse) Reset() {
+	*x = NoteRemoteChangeResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteRemoteChangeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteRemoteChangeResponse) ProtoMessage() {}
+
+func (x *NoteRemoteChangeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteRemoteChangeResponse.ProtoReflect.Descriptor instead.
+func (*NoteRemoteChangeResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
+}
+
 // User is somebody who works from another machine (spec.User).
 type User struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -6649,7 +7241,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6661,7 +7253,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6674,7 +7266,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *User) GetId() string {
@@ -6765,7 +7357,7 @@ type CredentialRequest struct {
 
 func (x *CredentialRequest) Reset() {
 	*x = CredentialRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6777,7 +7369,7 @@ func (x *CredentialRequest) String() string {
 func (*CredentialRequest) ProtoMessage() {}
 
 func (x *CredentialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6790,7 +7382,7 @@ func (x *CredentialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CredentialRequest.ProtoReflect.Descriptor instead.
 func (*CredentialRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CredentialRequest) GetCsr() []byte {
@@ -6821,7 +7413,7 @@ type UserKey struct {
 
 func (x *UserKey) Reset() {
 	*x = UserKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6833,7 +7425,7 @@ func (x *UserKey) String() string {
 func (*UserKey) ProtoMessage() {}
 
 func (x *UserKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6846,7 +7438,7 @@ func (x *UserKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserKey.ProtoReflect.Descriptor instead.
 func (*UserKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *UserKey) GetId() string {
@@ -6895,7 +7487,7 @@ type CreateUserRequest struct {
 
 func (x *CreateUserRequest) Reset() {
 	*x = CreateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6907,7 +7499,7 @@ func (x *CreateUserRequest) String() string {
 func (*CreateUserRequest) ProtoMessage() {}
 
 func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6920,7 +7512,7 @@ func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserRequest.ProtoReflect.Descriptor instead.
 func (*CreateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *CreateUserRequest) GetUser() *User {
@@ -6955,7 +7547,7 @@ type CreateUserResponse struct {
 
 func (x *CreateUserResponse) Reset() {
 	*x = CreateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6967,7 +7559,7 @@ func (x *CreateUserResponse) String() string {
 func (*CreateUserResponse) ProtoMessage() {}
 
 func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6980,7 +7572,7 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *CreateUserResponse) GetUser() *User {
@@ -7021,7 +7613,7 @@ type UpdateUserRequest struct {
 
 func (x *UpdateUserRequest) Reset() {
 	*x = UpdateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7033,7 +7625,7 @@ func (x *UpdateUserRequest) String() string {
 func (*UpdateUserRequest) ProtoMessage() {}
 
 func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7046,7 +7638,7 @@ func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserRequest.ProtoReflect.Descriptor instead.
 func (*UpdateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *UpdateUserRequest) GetRef() string {
@@ -7123,7 +7715,7 @@ type UpdateUserResponse struct {
 
 func (x *UpdateUserResponse) Reset() {
 	*x = UpdateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7135,7 +7727,7 @@ func (x *UpdateUserResponse) String() string {
 func (*UpdateUserResponse) ProtoMessage() {}
 
 func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7148,7 +7740,7 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *UpdateUserResponse) GetUser() *User {
@@ -7181,7 +7773,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7193,7 +7785,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7206,7 +7798,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ListUsersRequest) GetRefs() []string {
@@ -7225,7 +7817,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7237,7 +7829,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7250,7 +7842,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -7269,7 +7861,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7281,7 +7873,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7294,7 +7886,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RemoveUserRequest) GetRef() string {
@@ -7312,7 +7904,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7324,7 +7916,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7337,7 +7929,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
 }
 
 type AcceptInvitationRequest struct {
@@ -7351,7 +7943,7 @@ type AcceptInvitationRequest struct {
 
 func (x *AcceptInvitationRequest) Reset() {
 	*x = AcceptInvitationRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7363,7 +7955,7 @@ func (x *AcceptInvitationRequest) String() string {
 func (*AcceptInvitationRequest) ProtoMessage() {}
 
 func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7376,7 +7968,7 @@ func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptInvitationRequest.ProtoReflect.Descriptor instead.
 func (*AcceptInvitationRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *AcceptInvitationRequest) GetSecret() string {
@@ -7410,7 +8002,7 @@ type RenewLoginRequest struct {
 
 func (x *RenewLoginRequest) Reset() {
 	*x = RenewLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7422,7 +8014,7 @@ func (x *RenewLoginRequest) String() string {
 func (*RenewLoginRequest) ProtoMessage() {}
 
 func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7435,7 +8027,7 @@ func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLoginRequest.ProtoReflect.Descriptor instead.
 func (*RenewLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *RenewLoginRequest) GetCsr() []byte {
@@ -7465,7 +8057,7 @@ type Login struct {
 
 func (x *Login) Reset() {
 	*x = Login{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7477,7 +8069,7 @@ func (x *Login) String() string {
 func (*Login) ProtoMessage() {}
 
 func (x *Login) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7490,7 +8082,7 @@ func (x *Login) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Login.ProtoReflect.Descriptor instead.
 func (*Login) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Login) GetUser() *User {
@@ -7529,7 +8121,7 @@ type ShowLoginRequest struct {
 
 func (x *ShowLoginRequest) Reset() {
 	*x = ShowLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7541,7 +8133,7 @@ func (x *ShowLoginRequest) String() string {
 func (*ShowLoginRequest) ProtoMessage() {}
 
 func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7554,7 +8146,7 @@ func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginRequest.ProtoReflect.Descriptor instead.
 func (*ShowLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
 }
 
 type ShowLoginResponse struct {
@@ -7566,7 +8158,7 @@ type ShowLoginResponse struct {
 
 func (x *ShowLoginResponse) Reset() {
 	*x = ShowLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7578,7 +8170,7 @@ func (x *ShowLoginResponse) String() string {
 func (*ShowLoginResponse) ProtoMessage() {}
 
 func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7591,7 +8183,7 @@ func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginResponse.ProtoReflect.Descriptor instead.
 func (*ShowLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ShowLoginResponse) GetUser() *User {
@@ -7609,7 +8201,7 @@ type ShowPageTokenRequest struct {
 
 func (x *ShowPageTokenRequest) Reset() {
 	*x = ShowPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7621,7 +8213,7 @@ func (x *ShowPageTokenRequest) String() string {
 func (*ShowPageTokenRequest) ProtoMessage() {}
 
 func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7634,7 +8226,7 @@ func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
 }
 
 type ShowPageTokenResponse struct {
@@ -7647,7 +8239,7 @@ type ShowPageTokenResponse struct {
 
 func (x *ShowPageTokenResponse) Reset() {
 	*x = ShowPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7659,7 +8251,7 @@ func (x *ShowPageTokenResponse) String() string {
 func (*ShowPageTokenResponse) ProtoMessage() {}
 
 func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7672,7 +8264,7 @@ func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ShowPageTokenResponse) GetToken() string {
@@ -7698,7 +8290,7 @@ type CheckPageTokenRequest struct {
 
 func (x *CheckPageTokenRequest) Reset() {
 	*x = CheckPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7710,7 +8302,7 @@ func (x *CheckPageTokenRequest) String() string {
 func (*CheckPageTokenRequest) ProtoMessage() {}
 
 func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7723,7 +8315,7 @@ func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *CheckPageTokenRequest) GetToken() string {
@@ -7744,7 +8336,7 @@ type CheckPageTokenResponse struct {
 
 func (x *CheckPageTokenResponse) Reset() {
 	*x = CheckPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7756,7 +8348,7 @@ func (x *CheckPageTokenResponse) String() string {
 func (*CheckPageTokenResponse) ProtoMessage() {}
 
 func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7769,7 +8361,7 @@ func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *CheckPageTokenResponse) GetUser() *User {
@@ -7807,7 +8399,7 @@ type Actor struct {
 
 func (x *Actor) Reset() {
 	*x = Actor{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7819,7 +8411,7 @@ func (x *Actor) String() string {
 func (*Actor) ProtoMessage() {}
 
 func (x *Actor) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7832,7 +8424,7 @@ func (x *Actor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Actor.ProtoReflect.Descriptor instead.
 func (*Actor) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Actor) GetUser() string {
@@ -7891,7 +8483,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7903,7 +8495,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7916,7 +8508,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *AuditEntry) GetId() string {
@@ -8013,7 +8605,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8025,7 +8617,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8038,7 +8630,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ListAuditRequest) GetSinceMs() int64 {
@@ -8064,7 +8656,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8076,7 +8668,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8089,7 +8681,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -8109,7 +8701,7 @@ type RecordAuditRequest struct {
 
 func (x *RecordAuditRequest) Reset() {
 	*x = RecordAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8121,7 +8713,7 @@ func (x *RecordAuditRequest) String() string {
 func (*RecordAuditRequest) ProtoMessage() {}
 
 func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8134,7 +8726,7 @@ func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditRequest.ProtoReflect.Descriptor instead.
 func (*RecordAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RecordAuditRequest) GetNode() string {
@@ -8159,7 +8751,7 @@ type RecordAuditResponse struct {
 
 func (x *RecordAuditResponse) Reset() {
 	*x = RecordAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8171,7 +8763,7 @@ func (x *RecordAuditResponse) String() string {
 func (*RecordAuditResponse) ProtoMessage() {}
 
 func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8184,7 +8776,7 @@ func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditResponse.ProtoReflect.Descriptor instead.
 func (*RecordAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
 }
 
 // AuthorizeRequest has a call of the service Node that a user makes.
@@ -8200,7 +8792,7 @@ type AuthorizeRequest struct {
 
 func (x *AuthorizeRequest) Reset() {
 	*x = AuthorizeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8212,7 +8804,7 @@ func (x *AuthorizeRequest) String() string {
 func (*AuthorizeRequest) ProtoMessage() {}
 
 func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8225,7 +8817,7 @@ func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeRequest.ProtoReflect.Descriptor instead.
 func (*AuthorizeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *AuthorizeRequest) GetNode() string {
@@ -8268,7 +8860,7 @@ type AuthorizeResponse struct {
 
 func (x *AuthorizeResponse) Reset() {
 	*x = AuthorizeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8280,7 +8872,7 @@ func (x *AuthorizeResponse) String() string {
 func (*AuthorizeResponse) ProtoMessage() {}
 
 func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8293,7 +8885,7 @@ func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeResponse.ProtoReflect.Descriptor instead.
 func (*AuthorizeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *AuthorizeResponse) GetRole() string {
@@ -8337,7 +8929,7 @@ type ImageRights struct {
 
 func (x *ImageRights) Reset() {
 	*x = ImageRights{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8349,7 +8941,7 @@ func (x *ImageRights) String() string {
 func (*ImageRights) ProtoMessage() {}
 
 func (x *ImageRights) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8362,7 +8954,7 @@ func (x *ImageRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRights.ProtoReflect.Descriptor instead.
 func (*ImageRights) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ImageRights) GetStacks() []string {
@@ -8411,7 +9003,7 @@ type ReadViewRequest struct {
 
 func (x *ReadViewRequest) Reset() {
 	*x = ReadViewRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8423,7 +9015,7 @@ func (x *ReadViewRequest) String() string {
 func (*ReadViewRequest) ProtoMessage() {}
 
 func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8436,7 +9028,7 @@ func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewRequest.ProtoReflect.Descriptor instead.
 func (*ReadViewRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ReadViewRequest) GetNode() string {
@@ -8536,7 +9128,7 @@ type ReadViewResponse struct {
 
 func (x *ReadViewResponse) Reset() {
 	*x = ReadViewResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8548,7 +9140,7 @@ func (x *ReadViewResponse) String() string {
 func (*ReadViewResponse) ProtoMessage() {}
 
 func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8561,7 +9153,7 @@ func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewResponse.ProtoReflect.Descriptor instead.
 func (*ReadViewResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ReadViewResponse) GetServices() []*Service {
@@ -8613,13 +9205,15 @@ type CreateNetworkRequest struct {
 	IpamOptions   map[string]string      `protobuf:"bytes,16,rep,name=ipam_options,json=ipamOptions,proto3" json:"ipam_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // see Network
 	ConfigOnly    bool                   `protobuf:"varint,17,opt,name=config_only,json=configOnly,proto3" json:"config_only,omitempty"`                                                                             // it only has the settings of node for networks on the LAN
 	ConfigFrom    string                 `protobuf:"bytes,18,opt,name=config_from,json=configFrom,proto3" json:"config_from,omitempty"`                                                                              // takes its settings from this config-only network
+	Asked         *AskedNetwork          `protobuf:"bytes,170,opt,name=asked,proto3" json:"asked,omitempty"`
+	Engine        string                 `protobuf:"bytes,171,opt,name=engine,proto3" json:"engine,omitempty"` // ID of the node at whose Docker socket it is made: bridges of other nodes may have its name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateNetworkRequest) Reset() {
 	*x = CreateNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8631,7 +9225,7 @@ func (x *CreateNetworkRequest) String() string {
 func (*CreateNetworkRequest) ProtoMessage() {}
 
 func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8644,7 +9238,7 @@ func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkRequest.ProtoReflect.Descriptor instead.
 func (*CreateNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *CreateNetworkRequest) GetName() string {
@@ -8780,6 +9374,20 @@ func (x *CreateNetworkRequest) GetConfigFrom() string {
 	return ""
 }
 
+func (x *CreateNetworkRequest) GetAsked() *AskedNetwork {
+	if x != nil {
+		return x.Asked
+	}
+	return nil
+}
+
+func (x *CreateNetworkRequest) GetEngine() string {
+	if x != nil {
+		return x.Engine
+	}
+	return ""
+}
+
 type CreateNetworkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Network       *Network               `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
@@ -8789,7 +9397,7 @@ type CreateNetworkResponse struct {
 
 func (x *CreateNetworkResponse) Reset() {
 	*x = CreateNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8801,7 +9409,7 @@ func (x *CreateNetworkResponse) String() string {
 func (*CreateNetworkResponse) ProtoMessage() {}
 
 func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8814,7 +9422,7 @@ func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkResponse.ProtoReflect.Descriptor instead.
 func (*CreateNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *CreateNetworkResponse) GetNetwork() *Network {
@@ -8833,7 +9441,7 @@ type ListNetworksRequest struct {
 
 func (x *ListNetworksRequest) Reset() {
 	*x = ListNetworksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8845,7 +9453,7 @@ func (x *ListNetworksRequest) String() string {
 func (*ListNetworksRequest) ProtoMessage() {}
 
 func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8858,7 +9466,7 @@ func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksRequest.ProtoReflect.Descriptor instead.
 func (*ListNetworksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ListNetworksRequest) GetRefs() []string {
@@ -8877,7 +9485,7 @@ type ListNetworksResponse struct {
 
 func (x *ListNetworksResponse) Reset() {
 	*x = ListNetworksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8889,7 +9497,7 @@ func (x *ListNetworksResponse) String() string {
 func (*ListNetworksResponse) ProtoMessage() {}
 
 func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8902,7 +9510,7 @@ func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksResponse.ProtoReflect.Descriptor instead.
 func (*ListNetworksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ListNetworksResponse) GetNetworks() []*Network {
@@ -8922,7 +9530,7 @@ type RemoveNetworkRequest struct {
 
 func (x *RemoveNetworkRequest) Reset() {
 	*x = RemoveNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8934,7 +9542,7 @@ func (x *RemoveNetworkRequest) String() string {
 func (*RemoveNetworkRequest) ProtoMessage() {}
 
 func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8947,7 +9555,7 @@ func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RemoveNetworkRequest) GetRef() string {
@@ -8972,7 +9580,7 @@ type RemoveNetworkResponse struct {
 
 func (x *RemoveNetworkResponse) Reset() {
 	*x = RemoveNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8984,7 +9592,7 @@ func (x *RemoveNetworkResponse) String() string {
 func (*RemoveNetworkResponse) ProtoMessage() {}
 
 func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8997,7 +9605,7 @@ func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 type EncryptNetworkRequest struct {
@@ -9010,7 +9618,7 @@ type EncryptNetworkRequest struct {
 
 func (x *EncryptNetworkRequest) Reset() {
 	*x = EncryptNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9022,7 +9630,7 @@ func (x *EncryptNetworkRequest) String() string {
 func (*EncryptNetworkRequest) ProtoMessage() {}
 
 func (x *EncryptNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9035,7 +9643,7 @@ func (x *EncryptNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptNetworkRequest.ProtoReflect.Descriptor instead.
 func (*EncryptNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *EncryptNetworkRequest) GetRef() string {
@@ -9061,7 +9669,7 @@ type EncryptNetworkResponse struct {
 
 func (x *EncryptNetworkResponse) Reset() {
 	*x = EncryptNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9073,7 +9681,7 @@ func (x *EncryptNetworkResponse) String() string {
 func (*EncryptNetworkResponse) ProtoMessage() {}
 
 func (x *EncryptNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9086,7 +9694,7 @@ func (x *EncryptNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptNetworkResponse.ProtoReflect.Descriptor instead.
 func (*EncryptNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *EncryptNetworkResponse) GetNetwork() *Network {
@@ -9105,7 +9713,7 @@ type EncryptClusterRequest struct {
 
 func (x *EncryptClusterRequest) Reset() {
 	*x = EncryptClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9117,7 +9725,7 @@ func (x *EncryptClusterRequest) String() string {
 func (*EncryptClusterRequest) ProtoMessage() {}
 
 func (x *EncryptClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9130,7 +9738,7 @@ func (x *EncryptClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptClusterRequest.ProtoReflect.Descriptor instead.
 func (*EncryptClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *EncryptClusterRequest) GetCancel() bool {
@@ -9148,7 +9756,7 @@ type EncryptClusterResponse struct {
 
 func (x *EncryptClusterResponse) Reset() {
 	*x = EncryptClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9160,7 +9768,7 @@ func (x *EncryptClusterResponse) String() string {
 func (*EncryptClusterResponse) ProtoMessage() {}
 
 func (x *EncryptClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9173,7 +9781,7 @@ func (x *EncryptClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptClusterResponse.ProtoReflect.Descriptor instead.
 func (*EncryptClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 // Address is a floating address.
@@ -9199,7 +9807,7 @@ type Address struct {
 
 func (x *Address) Reset() {
 	*x = Address{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9211,7 +9819,7 @@ func (x *Address) String() string {
 func (*Address) ProtoMessage() {}
 
 func (x *Address) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9224,7 +9832,7 @@ func (x *Address) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Address.ProtoReflect.Descriptor instead.
 func (*Address) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Address) GetId() string {
@@ -9340,7 +9948,7 @@ type AddressStatus struct {
 
 func (x *AddressStatus) Reset() {
 	*x = AddressStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9352,7 +9960,7 @@ func (x *AddressStatus) String() string {
 func (*AddressStatus) ProtoMessage() {}
 
 func (x *AddressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9365,7 +9973,7 @@ func (x *AddressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus.ProtoReflect.Descriptor instead.
 func (*AddressStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *AddressStatus) GetHolders() []string {
@@ -9424,7 +10032,7 @@ type AddressState struct {
 
 func (x *AddressState) Reset() {
 	*x = AddressState{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9436,7 +10044,7 @@ func (x *AddressState) String() string {
 func (*AddressState) ProtoMessage() {}
 
 func (x *AddressState) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9449,7 +10057,7 @@ func (x *AddressState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressState.ProtoReflect.Descriptor instead.
 func (*AddressState) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *AddressState) GetId() string {
@@ -9496,7 +10104,7 @@ type CreateAddressRequest struct {
 
 func (x *CreateAddressRequest) Reset() {
 	*x = CreateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9508,7 +10116,7 @@ func (x *CreateAddressRequest) String() string {
 func (*CreateAddressRequest) ProtoMessage() {}
 
 func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9521,7 +10129,7 @@ func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressRequest.ProtoReflect.Descriptor instead.
 func (*CreateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CreateAddressRequest) GetAddress() *Address {
@@ -9540,7 +10148,7 @@ type CreateAddressResponse struct {
 
 func (x *CreateAddressResponse) Reset() {
 	*x = CreateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9552,7 +10160,7 @@ func (x *CreateAddressResponse) String() string {
 func (*CreateAddressResponse) ProtoMessage() {}
 
 func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9565,7 +10173,7 @@ func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressResponse.ProtoReflect.Descriptor instead.
 func (*CreateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *CreateAddressResponse) GetAddress() *Address {
@@ -9586,7 +10194,7 @@ type UpdateAddressRequest struct {
 
 func (x *UpdateAddressRequest) Reset() {
 	*x = UpdateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9598,7 +10206,7 @@ func (x *UpdateAddressRequest) String() string {
 func (*UpdateAddressRequest) ProtoMessage() {}
 
 func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9611,7 +10219,7 @@ func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressRequest.ProtoReflect.Descriptor instead.
 func (*UpdateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *UpdateAddressRequest) GetRef() string {
@@ -9644,7 +10252,7 @@ type UpdateAddressResponse struct {
 
 func (x *UpdateAddressResponse) Reset() {
 	*x = UpdateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9656,7 +10264,7 @@ func (x *UpdateAddressResponse) String() string {
 func (*UpdateAddressResponse) ProtoMessage() {}
 
 func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9669,7 +10277,7 @@ func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressResponse.ProtoReflect.Descriptor instead.
 func (*UpdateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *UpdateAddressResponse) GetAddress() *Address {
@@ -9689,7 +10297,7 @@ type MoveAddressRequest struct {
 
 func (x *MoveAddressRequest) Reset() {
 	*x = MoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9701,7 +10309,7 @@ func (x *MoveAddressRequest) String() string {
 func (*MoveAddressRequest) ProtoMessage() {}
 
 func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9714,7 +10322,7 @@ func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*MoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *MoveAddressRequest) GetRef() string {
@@ -9740,7 +10348,7 @@ type MoveAddressResponse struct {
 
 func (x *MoveAddressResponse) Reset() {
 	*x = MoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9752,7 +10360,7 @@ func (x *MoveAddressResponse) String() string {
 func (*MoveAddressResponse) ProtoMessage() {}
 
 func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9765,7 +10373,7 @@ func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*MoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *MoveAddressResponse) GetAddress() *Address {
@@ -9784,7 +10392,7 @@ type ListAddressesRequest struct {
 
 func (x *ListAddressesRequest) Reset() {
 	*x = ListAddressesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9796,7 +10404,7 @@ func (x *ListAddressesRequest) String() string {
 func (*ListAddressesRequest) ProtoMessage() {}
 
 func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9809,7 +10417,7 @@ func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesRequest.ProtoReflect.Descriptor instead.
 func (*ListAddressesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListAddressesRequest) GetRefs() []string {
@@ -9828,7 +10436,7 @@ type ListAddressesResponse struct {
 
 func (x *ListAddressesResponse) Reset() {
 	*x = ListAddressesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9840,7 +10448,7 @@ func (x *ListAddressesResponse) String() string {
 func (*ListAddressesResponse) ProtoMessage() {}
 
 func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9853,7 +10461,7 @@ func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesResponse.ProtoReflect.Descriptor instead.
 func (*ListAddressesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ListAddressesResponse) GetAddresses() []*Address {
@@ -9872,7 +10480,7 @@ type RemoveAddressRequest struct {
 
 func (x *RemoveAddressRequest) Reset() {
 	*x = RemoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9884,7 +10492,7 @@ func (x *RemoveAddressRequest) String() string {
 func (*RemoveAddressRequest) ProtoMessage() {}
 
 func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9897,7 +10505,7 @@ func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*RemoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *RemoveAddressRequest) GetRef() string {
@@ -9915,7 +10523,7 @@ type RemoveAddressResponse struct {
 
 func (x *RemoveAddressResponse) Reset() {
 	*x = RemoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9927,7 +10535,7 @@ func (x *RemoveAddressResponse) String() string {
 func (*RemoveAddressResponse) ProtoMessage() {}
 
 func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9940,7 +10548,7 @@ func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*RemoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 // ConnectNetwork attaches a running task or service, which goes on running.
@@ -9960,7 +10568,7 @@ type ConnectNetworkRequest struct {
 
 func (x *ConnectNetworkRequest) Reset() {
 	*x = ConnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9972,7 +10580,7 @@ func (x *ConnectNetworkRequest) String() string {
 func (*ConnectNetworkRequest) ProtoMessage() {}
 
 func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9985,7 +10593,7 @@ func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ConnectNetworkRequest) GetNetwork() string {
@@ -10054,7 +10662,7 @@ type ConnectNetworkResponse struct {
 
 func (x *ConnectNetworkResponse) Reset() {
 	*x = ConnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10066,7 +10674,7 @@ func (x *ConnectNetworkResponse) String() string {
 func (*ConnectNetworkResponse) ProtoMessage() {}
 
 func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10079,7 +10687,7 @@ func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ConnectNetworkResponse) GetTask() *Task {
@@ -10106,7 +10714,7 @@ type DisconnectNetworkRequest struct {
 
 func (x *DisconnectNetworkRequest) Reset() {
 	*x = DisconnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10118,7 +10726,7 @@ func (x *DisconnectNetworkRequest) String() string {
 func (*DisconnectNetworkRequest) ProtoMessage() {}
 
 func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10131,7 +10739,7 @@ func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *DisconnectNetworkRequest) GetNetwork() string {
@@ -10158,7 +10766,7 @@ type DisconnectNetworkResponse struct {
 
 func (x *DisconnectNetworkResponse) Reset() {
 	*x = DisconnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10170,7 +10778,7 @@ func (x *DisconnectNetworkResponse) String() string {
 func (*DisconnectNetworkResponse) ProtoMessage() {}
 
 func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10183,7 +10791,7 @@ func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *DisconnectNetworkResponse) GetTask() *Task {
@@ -10214,7 +10822,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10226,7 +10834,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10239,7 +10847,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *WatchRequest) GetServices() []string {
@@ -10292,7 +10900,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10304,7 +10912,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10317,7 +10925,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *WatchResponse) GetServices() []*Service {
@@ -10365,7 +10973,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10377,7 +10985,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10390,7 +10998,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *EventsRequest) GetSinceMs() int64 {
@@ -10423,7 +11031,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10435,7 +11043,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10448,7 +11056,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Event) GetAtMs() int64 {
@@ -10519,7 +11127,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10531,7 +11139,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10544,7 +11152,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
@@ -10570,7 +11178,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10582,7 +11190,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10595,7 +11203,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CreateServiceResponse) GetService() *Service {
@@ -10625,7 +11233,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10637,7 +11245,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10650,7 +11258,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *UpdateServiceRequest) GetRef() string {
@@ -10732,7 +11340,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10744,7 +11352,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10757,7 +11365,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *UpdateServiceResponse) GetService() *Service {
@@ -10776,7 +11384,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10788,7 +11396,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10801,7 +11409,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListServicesRequest) GetRefs() []string {
@@ -10820,7 +11428,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10832,7 +11440,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10845,7 +11453,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -10864,7 +11472,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10876,7 +11484,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10889,7 +11497,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *RemoveServiceRequest) GetRef() string {
@@ -10907,7 +11515,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10919,7 +11527,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10932,7 +11540,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 type CreateTaskRequest struct {
@@ -10951,7 +11559,7 @@ type CreateTaskRequest struct {
 
 func (x *CreateTaskRequest) Reset() {
 	*x = CreateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10963,7 +11571,7 @@ func (x *CreateTaskRequest) String() string {
 func (*CreateTaskRequest) ProtoMessage() {}
 
 func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10976,7 +11584,7 @@ func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskRequest.ProtoReflect.Descriptor instead.
 func (*CreateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *CreateTaskRequest) GetName() string {
@@ -11044,7 +11652,7 @@ type CreateTaskResponse struct {
 
 func (x *CreateTaskResponse) Reset() {
 	*x = CreateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11056,7 +11664,7 @@ func (x *CreateTaskResponse) String() string {
 func (*CreateTaskResponse) ProtoMessage() {}
 
 func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11069,7 +11677,7 @@ func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskResponse.ProtoReflect.Descriptor instead.
 func (*CreateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *CreateTaskResponse) GetTask() *Task {
@@ -11091,7 +11699,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11103,7 +11711,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11116,7 +11724,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ListTasksRequest) GetRefs() []string {
@@ -11156,7 +11764,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11168,7 +11776,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11181,7 +11789,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -11202,7 +11810,7 @@ type StopTaskRequest struct {
 
 func (x *StopTaskRequest) Reset() {
 	*x = StopTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11214,7 +11822,7 @@ func (x *StopTaskRequest) String() string {
 func (*StopTaskRequest) ProtoMessage() {}
 
 func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11227,7 +11835,7 @@ func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
 func (*StopTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *StopTaskRequest) GetRef() string {
@@ -11259,7 +11867,7 @@ type StopTaskResponse struct {
 
 func (x *StopTaskResponse) Reset() {
 	*x = StopTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11271,7 +11879,7 @@ func (x *StopTaskResponse) String() string {
 func (*StopTaskResponse) ProtoMessage() {}
 
 func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11284,7 +11892,7 @@ func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
 func (*StopTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 type StartTaskRequest struct {
@@ -11300,7 +11908,7 @@ type StartTaskRequest struct {
 
 func (x *StartTaskRequest) Reset() {
 	*x = StartTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11312,7 +11920,7 @@ func (x *StartTaskRequest) String() string {
 func (*StartTaskRequest) ProtoMessage() {}
 
 func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11325,7 +11933,7 @@ func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *StartTaskRequest) GetRef() string {
@@ -11372,7 +11980,7 @@ type StartTaskResponse struct {
 
 func (x *StartTaskResponse) Reset() {
 	*x = StartTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11384,7 +11992,7 @@ func (x *StartTaskResponse) String() string {
 func (*StartTaskResponse) ProtoMessage() {}
 
 func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11397,7 +12005,7 @@ func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *StartTaskResponse) GetTask() *Task {
@@ -11417,7 +12025,7 @@ type RenameTaskRequest struct {
 
 func (x *RenameTaskRequest) Reset() {
 	*x = RenameTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11429,7 +12037,7 @@ func (x *RenameTaskRequest) String() string {
 func (*RenameTaskRequest) ProtoMessage() {}
 
 func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11442,7 +12050,7 @@ func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskRequest.ProtoReflect.Descriptor instead.
 func (*RenameTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *RenameTaskRequest) GetRef() string {
@@ -11468,7 +12076,7 @@ type RenameTaskResponse struct {
 
 func (x *RenameTaskResponse) Reset() {
 	*x = RenameTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11480,7 +12088,7 @@ func (x *RenameTaskResponse) String() string {
 func (*RenameTaskResponse) ProtoMessage() {}
 
 func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11493,7 +12101,7 @@ func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskResponse.ProtoReflect.Descriptor instead.
 func (*RenameTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *RenameTaskResponse) GetTask() *Task {
@@ -11517,7 +12125,7 @@ type UpdateTaskRequest struct {
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11529,7 +12137,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11542,7 +12150,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *UpdateTaskRequest) GetRef() string {
@@ -11598,7 +12206,7 @@ type ListAttachableRequest struct {
 
 func (x *ListAttachableRequest) Reset() {
 	*x = ListAttachableRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11610,7 +12218,7 @@ func (x *ListAttachableRequest) String() string {
 func (*ListAttachableRequest) ProtoMessage() {}
 
 func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11623,7 +12231,7 @@ func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ListAttachableRequest) GetNode() string {
@@ -11657,7 +12265,7 @@ type ListAttachableResponse struct {
 
 func (x *ListAttachableResponse) Reset() {
 	*x = ListAttachableResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11669,7 +12277,7 @@ func (x *ListAttachableResponse) String() string {
 func (*ListAttachableResponse) ProtoMessage() {}
 
 func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11682,7 +12290,7 @@ func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *ListAttachableResponse) GetNetworks() []*Network {
@@ -11711,7 +12319,7 @@ type ListAttachedRequest struct {
 
 func (x *ListAttachedRequest) Reset() {
 	*x = ListAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11723,7 +12331,7 @@ func (x *ListAttachedRequest) String() string {
 func (*ListAttachedRequest) ProtoMessage() {}
 
 func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11736,7 +12344,7 @@ func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ListAttachedRequest) GetNode() string {
@@ -11776,7 +12384,7 @@ type ListAttachedResponse struct {
 
 func (x *ListAttachedResponse) Reset() {
 	*x = ListAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11788,7 +12396,7 @@ func (x *ListAttachedResponse) String() string {
 func (*ListAttachedResponse) ProtoMessage() {}
 
 func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11801,7 +12409,7 @@ func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ListAttachedResponse) GetTasks() []*Task {
@@ -11830,7 +12438,7 @@ type ChangeAttachedRequest struct {
 
 func (x *ChangeAttachedRequest) Reset() {
 	*x = ChangeAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11842,7 +12450,7 @@ func (x *ChangeAttachedRequest) String() string {
 func (*ChangeAttachedRequest) ProtoMessage() {}
 
 func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11855,7 +12463,7 @@ func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *ChangeAttachedRequest) GetNode() string {
@@ -11976,7 +12584,7 @@ type ChangeAttachedResponse struct {
 
 func (x *ChangeAttachedResponse) Reset() {
 	*x = ChangeAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11988,7 +12596,7 @@ func (x *ChangeAttachedResponse) String() string {
 func (*ChangeAttachedResponse) ProtoMessage() {}
 
 func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12001,7 +12609,7 @@ func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ChangeAttachedResponse) GetTask() *Task {
@@ -12029,7 +12637,7 @@ type OfferAddressRequest struct {
 
 func (x *OfferAddressRequest) Reset() {
 	*x = OfferAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12041,7 +12649,7 @@ func (x *OfferAddressRequest) String() string {
 func (*OfferAddressRequest) ProtoMessage() {}
 
 func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12054,7 +12662,7 @@ func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
 func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *OfferAddressRequest) GetNode() string {
@@ -12087,7 +12695,7 @@ type OfferAddressResponse struct {
 
 func (x *OfferAddressResponse) Reset() {
 	*x = OfferAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12099,7 +12707,7 @@ func (x *OfferAddressResponse) String() string {
 func (*OfferAddressResponse) ProtoMessage() {}
 
 func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12112,7 +12720,7 @@ func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
 func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *OfferAddressResponse) GetAddr() string {
@@ -12137,7 +12745,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12149,7 +12757,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12162,7 +12770,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Attached) GetId() string {
@@ -12216,7 +12824,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12228,7 +12836,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12241,7 +12849,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -12260,7 +12868,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12272,7 +12880,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12285,7 +12893,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -12304,7 +12912,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12316,7 +12924,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12329,7 +12937,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -12354,7 +12962,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12366,7 +12974,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12379,7 +12987,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -12440,7 +13048,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12452,7 +13060,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12465,7 +13073,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -12485,7 +13093,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12497,7 +13105,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12510,7 +13118,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -12535,7 +13143,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12547,7 +13155,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12560,7 +13168,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 type JoinNodeRequest struct {
@@ -12575,7 +13183,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12587,7 +13195,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12600,7 +13208,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -12647,7 +13255,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12659,7 +13267,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12672,7 +13280,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -12743,7 +13351,7 @@ type AdoptRequest struct {
 
 func (x *AdoptRequest) Reset() {
 	*x = AdoptRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12755,7 +13363,7 @@ func (x *AdoptRequest) String() string {
 func (*AdoptRequest) ProtoMessage() {}
 
 func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12768,7 +13376,7 @@ func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptRequest.ProtoReflect.Descriptor instead.
 func (*AdoptRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *AdoptRequest) GetNode() string {
@@ -12801,7 +13409,7 @@ type AdoptResponse struct {
 
 func (x *AdoptResponse) Reset() {
 	*x = AdoptResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12813,7 +13421,7 @@ func (x *AdoptResponse) String() string {
 func (*AdoptResponse) ProtoMessage() {}
 
 func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12826,7 +13434,7 @@ func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptResponse.ProtoReflect.Descriptor instead.
 func (*AdoptResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *AdoptResponse) GetTasks() []*Task {
@@ -12847,7 +13455,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12859,7 +13467,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12872,7 +13480,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -12900,7 +13508,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12912,7 +13520,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12925,7 +13533,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -12945,7 +13553,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12957,7 +13565,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12970,7 +13578,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -12998,7 +13606,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13010,7 +13618,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13023,7 +13631,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Lock) GetKey() string {
@@ -13050,7 +13658,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13062,7 +13670,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13075,7 +13683,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -13093,7 +13701,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13105,7 +13713,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13118,7 +13726,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 type ShowTokenRequest struct {
@@ -13130,7 +13738,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13142,7 +13750,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13155,7 +13763,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -13177,7 +13785,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13189,7 +13797,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13202,7 +13810,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -13242,7 +13850,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13254,7 +13862,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13267,7 +13875,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -13286,7 +13894,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13298,7 +13906,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13311,7 +13919,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -13329,7 +13937,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13341,7 +13949,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13354,7 +13962,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 type ShowCAResponse struct {
@@ -13370,7 +13978,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13382,7 +13990,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13395,7 +14003,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -13442,7 +14050,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13454,7 +14062,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13467,7 +14075,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -13486,7 +14094,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13498,7 +14106,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13511,7 +14119,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -13529,7 +14137,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13541,7 +14149,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13554,7 +14162,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 type RotateCAResponse struct {
@@ -13566,7 +14174,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13578,7 +14186,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13591,7 +14199,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -13610,7 +14218,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13622,7 +14230,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13635,7 +14243,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -13656,7 +14264,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13668,7 +14276,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13681,7 +14289,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -13714,7 +14322,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13726,7 +14334,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13739,7 +14347,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -13758,7 +14366,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13770,7 +14378,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13783,7 +14391,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -13805,7 +14413,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13817,7 +14425,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13830,7 +14438,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -13870,7 +14478,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13882,7 +14490,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13895,7 +14503,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -13918,7 +14526,7 @@ type ReplaceBlobRequest struct {
 
 func (x *ReplaceBlobRequest) Reset() {
 	*x = ReplaceBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13930,7 +14538,7 @@ func (x *ReplaceBlobRequest) String() string {
 func (*ReplaceBlobRequest) ProtoMessage() {}
 
 func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13943,7 +14551,7 @@ func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ReplaceBlobRequest) GetBlob() *Blob {
@@ -13969,7 +14577,7 @@ type ReplaceBlobResponse struct {
 
 func (x *ReplaceBlobResponse) Reset() {
 	*x = ReplaceBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13981,7 +14589,7 @@ func (x *ReplaceBlobResponse) String() string {
 func (*ReplaceBlobResponse) ProtoMessage() {}
 
 func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13994,7 +14602,7 @@ func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ReplaceBlobResponse) GetBlob() *Blob {
@@ -14014,7 +14622,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14026,7 +14634,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14039,7 +14647,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -14065,7 +14673,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14077,7 +14685,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14090,7 +14698,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -14110,7 +14718,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14122,7 +14730,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14135,7 +14743,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -14160,7 +14768,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14172,7 +14780,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14185,7 +14793,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 type TaskBlobsRequest struct {
@@ -14198,7 +14806,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14210,7 +14818,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14223,7 +14831,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -14249,7 +14857,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14261,7 +14869,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14274,7 +14882,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -14295,7 +14903,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14307,7 +14915,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14320,7 +14928,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *RenewLeasesRequest) GetNode() string {
@@ -14354,7 +14962,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14366,7 +14974,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14379,7 +14987,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []string {
@@ -14412,7 +15020,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14424,7 +15032,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14437,7 +15045,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
@@ -14500,7 +15108,7 @@ type CheckChangesRequest struct {
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14512,7 +15120,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14525,7 +15133,7 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
@@ -14544,7 +15152,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14556,7 +15164,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14569,7 +15177,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -14592,7 +15200,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14604,7 +15212,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14617,7 +15225,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -14686,7 +15294,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14698,7 +15306,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14711,7 +15319,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -14846,7 +15454,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14858,7 +15466,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14871,7 +15479,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -14913,7 +15521,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14925,7 +15533,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14938,7 +15546,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -15028,7 +15636,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15040,7 +15648,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15053,7 +15661,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -15383,7 +15991,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15395,7 +16003,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15408,7 +16016,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *HeldImage) GetName() string {
@@ -15449,7 +16057,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15461,7 +16069,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15474,7 +16082,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -15501,7 +16109,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15513,7 +16121,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15526,7 +16134,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -15552,7 +16160,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15564,7 +16172,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15577,7 +16185,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -15604,7 +16212,7 @@ type ImageNeed struct {
 
 func (x *ImageNeed) Reset() {
 	*x = ImageNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15616,7 +16224,7 @@ func (x *ImageNeed) String() string {
 func (*ImageNeed) ProtoMessage() {}
 
 func (x *ImageNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15629,7 +16237,7 @@ func (x *ImageNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageNeed.ProtoReflect.Descriptor instead.
 func (*ImageNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *ImageNeed) GetKey() string {
@@ -15691,7 +16299,7 @@ type CheckImagesRequest struct {
 
 func (x *CheckImagesRequest) Reset() {
 	*x = CheckImagesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15703,7 +16311,7 @@ func (x *CheckImagesRequest) String() string {
 func (*CheckImagesRequest) ProtoMessage() {}
 
 func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15716,7 +16324,7 @@ func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesRequest.ProtoReflect.Descriptor instead.
 func (*CheckImagesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *CheckImagesRequest) GetNode() string {
@@ -15742,7 +16350,7 @@ type CheckImagesResponse struct {
 
 func (x *CheckImagesResponse) Reset() {
 	*x = CheckImagesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15754,7 +16362,7 @@ func (x *CheckImagesResponse) String() string {
 func (*CheckImagesResponse) ProtoMessage() {}
 
 func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15767,7 +16375,7 @@ func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesResponse.ProtoReflect.Descriptor instead.
 func (*CheckImagesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *CheckImagesResponse) GetNeeds() []*ImageNeed {
@@ -15785,7 +16393,7 @@ type ListImageNeedsRequest struct {
 
 func (x *ListImageNeedsRequest) Reset() {
 	*x = ListImageNeedsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15797,7 +16405,7 @@ func (x *ListImageNeedsRequest) String() string {
 func (*ListImageNeedsRequest) ProtoMessage() {}
 
 func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15810,7 +16418,7 @@ func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 type ListImageNeedsResponse struct {
@@ -15822,7 +16430,7 @@ type ListImageNeedsResponse struct {
 
 func (x *ListImageNeedsResponse) Reset() {
 	*x = ListImageNeedsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15834,7 +16442,7 @@ func (x *ListImageNeedsResponse) String() string {
 func (*ListImageNeedsResponse) ProtoMessage() {}
 
 func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15847,7 +16455,7 @@ func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *ListImageNeedsResponse) GetNeeds() []*ImageNeed {
@@ -15869,7 +16477,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15881,7 +16489,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15894,7 +16502,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -15933,7 +16541,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15945,7 +16553,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15958,7 +16566,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -16025,7 +16633,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16037,7 +16645,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16050,7 +16658,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -16168,7 +16776,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16180,7 +16788,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16193,7 +16801,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -16322,7 +16930,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16334,7 +16942,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16347,7 +16955,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -16409,7 +17017,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16421,7 +17029,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16434,7 +17042,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -16465,7 +17073,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16477,7 +17085,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16490,7 +17098,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -16549,7 +17157,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16561,7 +17169,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16574,7 +17182,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -16628,7 +17236,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16640,7 +17248,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16653,7 +17261,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -16679,7 +17287,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16691,7 +17299,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16704,7 +17312,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -16779,7 +17387,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16791,7 +17399,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16804,7 +17412,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -16872,7 +17480,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16884,7 +17492,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16897,7 +17505,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -16916,7 +17524,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16928,7 +17536,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16941,7 +17549,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -16960,7 +17568,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16972,7 +17580,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16985,7 +17593,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -17008,7 +17616,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17020,7 +17628,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17033,7 +17641,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -17072,7 +17680,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17084,7 +17692,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17097,7 +17705,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 type FlowsResponse struct {
@@ -17110,7 +17718,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17122,7 +17730,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17135,7 +17743,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -17168,7 +17776,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17180,7 +17788,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17193,7 +17801,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -17268,7 +17876,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17280,7 +17888,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17293,7 +17901,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -17397,7 +18005,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17409,7 +18017,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17422,7 +18030,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -17448,7 +18056,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17460,7 +18068,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17473,7 +18081,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -17497,7 +18105,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17509,7 +18117,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17522,7 +18130,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -17586,7 +18194,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17598,7 +18206,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17611,7 +18219,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -17741,7 +18349,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17753,7 +18361,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17766,7 +18374,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 type TasksResponse struct {
@@ -17778,7 +18386,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17790,7 +18398,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17803,7 +18411,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -17823,7 +18431,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17835,7 +18443,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17848,7 +18456,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -17876,7 +18484,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17888,7 +18496,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17901,7 +18509,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -17943,17 +18551,18 @@ type LocalTask struct {
 	FailingChecks int32              `protobuf:"varint,12,opt,name=failing_checks,json=failingChecks,proto3" json:"failing_checks,omitempty"` // in a row
 	// The node has done what the managers asked: it is wired and running, or it has ended and the managers have
 	// its addresses and ports back.
-	Settled       bool   `protobuf:"varint,13,opt,name=settled,proto3" json:"settled,omitempty"`
-	Size          int64  `protobuf:"varint,14,opt,name=size,proto3" json:"size,omitempty"`  // bytes of its own files, if that was asked for
-	Run           int32  `protobuf:"varint,15,opt,name=run,proto3" json:"run,omitempty"`    // the task's, of which the state is
-	Cause         *Cause `protobuf:"bytes,16,opt,name=cause,proto3" json:"cause,omitempty"` // of the error
+	Settled       bool              `protobuf:"varint,13,opt,name=settled,proto3" json:"settled,omitempty"`
+	Size          int64             `protobuf:"varint,14,opt,name=size,proto3" json:"size,omitempty"`                                                                                                         // bytes of its own files, if that was asked for
+	Run           int32             `protobuf:"varint,15,opt,name=run,proto3" json:"run,omitempty"`                                                                                                           // the task's, of which the state is
+	Cause         *Cause            `protobuf:"bytes,16,opt,name=cause,proto3" json:"cause,omitempty"`                                                                                                        // of the error
+	LogOptions    map[string]string `protobuf:"bytes,170,rep,name=log_options,json=logOptions,proto3" json:"log_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of its service: see spec.DetailOptions
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17965,7 +18574,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17978,7 +18587,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -18093,6 +18702,13 @@ func (x *LocalTask) GetCause() *Cause {
 	return nil
 }
 
+func (x *LocalTask) GetLogOptions() map[string]string {
+	if x != nil {
+		return x.LogOptions
+	}
+	return nil
+}
+
 type RecordEventRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Event         *Event                 `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"` // of type container, the node adds the task's name, image and labels
@@ -18102,7 +18718,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18114,7 +18730,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18127,7 +18743,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -18145,7 +18761,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18157,7 +18773,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18170,7 +18786,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
 }
 
 type RegistryLoginRequest struct {
@@ -18182,7 +18798,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18194,7 +18810,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18207,7 +18823,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -18225,7 +18841,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18237,7 +18853,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18250,7 +18866,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
 }
 
 type VolumeKeepRequest struct {
@@ -18262,7 +18878,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18274,7 +18890,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18287,7 +18903,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -18305,7 +18921,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18317,7 +18933,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18330,7 +18946,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
 }
 
 type StatsRequest struct {
@@ -18343,7 +18959,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18355,7 +18971,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18368,7 +18984,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -18397,7 +19013,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18409,7 +19025,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18422,7 +19038,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -18462,7 +19078,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18474,7 +19090,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18487,7 +19103,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -18508,7 +19124,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18520,7 +19136,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18533,7 +19149,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -18573,7 +19189,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18585,7 +19201,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18598,7 +19214,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -18697,7 +19313,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18709,7 +19325,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18722,7 +19338,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -18747,7 +19363,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18759,7 +19375,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18772,7 +19388,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
 }
 
 type ExecResponse struct {
@@ -18789,7 +19405,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18801,7 +19417,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18814,7 +19430,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -18886,7 +19502,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18898,7 +19514,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18911,7 +19527,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -18964,7 +19580,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18976,7 +19592,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18989,7 +19605,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -19053,7 +19669,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19065,7 +19681,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19078,7 +19694,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *CopySource) GetPath() string {
@@ -19116,7 +19732,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19128,7 +19744,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19141,7 +19757,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -19216,7 +19832,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19228,7 +19844,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19241,7 +19857,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -19335,7 +19951,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19347,7 +19963,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19360,7 +19976,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *ForwardRequest) GetTask() string {
@@ -19402,7 +20018,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19414,7 +20030,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19427,7 +20043,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -19455,7 +20071,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19467,7 +20083,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19480,7 +20096,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -19512,7 +20128,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19524,7 +20140,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19537,7 +20153,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
 }
 
 type PauseRequest struct {
@@ -19550,7 +20166,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19562,7 +20178,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19575,7 +20191,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -19600,7 +20216,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19612,7 +20228,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19625,7 +20241,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
 }
 
 type LimitRequest struct {
@@ -19638,7 +20254,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19650,7 +20266,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19663,7 +20279,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -19688,7 +20304,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19700,7 +20316,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19713,7 +20329,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
 }
 
 type ChangesRequest struct {
@@ -19725,7 +20341,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19737,7 +20353,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19750,7 +20366,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -19769,7 +20385,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19781,7 +20397,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19794,7 +20410,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -19813,7 +20429,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19825,7 +20441,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19838,7 +20454,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -19857,7 +20473,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19869,7 +20485,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19882,7 +20498,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -19906,7 +20522,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19918,7 +20534,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19931,7 +20547,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -19985,7 +20601,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19997,7 +20613,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20010,7 +20626,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -20030,7 +20646,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20042,7 +20658,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20055,7 +20671,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -20081,7 +20697,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20093,7 +20709,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20106,7 +20722,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -20125,7 +20741,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20137,7 +20753,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20150,7 +20766,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -20169,7 +20785,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20181,7 +20797,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20194,7 +20810,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -20212,7 +20828,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20224,7 +20840,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20237,7 +20853,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
 }
 
 type SaveSnapshotResponse struct {
@@ -20249,7 +20865,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20261,7 +20877,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20274,7 +20890,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -20295,13 +20911,14 @@ type Image struct {
 	Damaged       bool                   `protobuf:"varint,7,opt,name=damaged,proto3" json:"damaged,omitempty"`
 	Labels        map[string]string      `protobuf:"bytes,8,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Parent        string                 `protobuf:"bytes,9,opt,name=parent,proto3" json:"parent,omitempty"` // digest of the image that it was committed from
+	Local         bool                   `protobuf:"varint,10,opt,name=local,proto3" json:"local,omitempty"` // it was loaded, built or tagged under this name, and no registry is known to have it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20313,7 +20930,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20326,7 +20943,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *Image) GetName() string {
@@ -20392,6 +21009,13 @@ func (x *Image) GetParent() string {
 	return ""
 }
 
+func (x *Image) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
 type ImageListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -20400,7 +21024,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20412,7 +21036,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20425,7 +21049,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
 }
 
 type ImageListResponse struct {
@@ -20438,7 +21062,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20450,7 +21074,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20463,7 +21087,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -20491,7 +21115,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20503,7 +21127,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20516,7 +21140,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -20553,7 +21177,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20565,7 +21189,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20578,7 +21202,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -20629,7 +21253,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20641,7 +21265,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20654,7 +21278,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -20695,7 +21319,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20707,7 +21331,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20720,7 +21344,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -20748,7 +21372,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20760,7 +21384,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20773,7 +21397,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -20807,7 +21431,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20819,7 +21443,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20832,7 +21456,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -20863,7 +21487,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20875,7 +21499,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20888,7 +21512,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -20931,7 +21555,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20943,7 +21567,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20956,7 +21580,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -20997,7 +21621,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21009,7 +21633,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21022,7 +21646,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -21051,7 +21675,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21063,7 +21687,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21076,7 +21700,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -21116,7 +21740,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21128,7 +21752,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21141,7 +21765,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -21161,7 +21785,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21173,7 +21797,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21186,7 +21810,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -21213,7 +21837,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21225,7 +21849,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21238,7 +21862,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -21264,7 +21888,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21276,7 +21900,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21289,7 +21913,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -21310,7 +21934,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21322,7 +21946,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21335,7 +21959,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -21360,7 +21984,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21372,7 +21996,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21385,7 +22009,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
 }
 
 type ImageSaveRequest struct {
@@ -21397,7 +22021,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21409,7 +22033,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21422,7 +22046,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -21441,7 +22065,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21453,7 +22077,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21466,7 +22090,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -21488,7 +22112,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21500,7 +22124,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21513,7 +22137,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -21557,7 +22181,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21569,7 +22193,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21582,7 +22206,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -21631,7 +22255,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21643,7 +22267,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21656,7 +22280,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -21698,7 +22322,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21710,7 +22334,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21723,7 +22347,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
 }
 
 func (x *Volume) GetName() string {
@@ -21806,7 +22430,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21818,7 +22442,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21831,7 +22455,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
 }
 
 func (x *VolumeListRequest) GetNeeds() bool {
@@ -21861,7 +22485,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21873,7 +22497,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21886,7 +22510,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -21936,7 +22560,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21948,7 +22572,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21961,7 +22585,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -22001,7 +22625,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22013,7 +22637,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22026,7 +22650,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -22046,7 +22670,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22058,7 +22682,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22071,7 +22695,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -22096,7 +22720,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22108,7 +22732,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22121,7 +22745,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
 }
 
 type VolumeExportRequest struct {
@@ -22135,7 +22759,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22147,7 +22771,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22160,7 +22784,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -22197,7 +22821,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22209,7 +22833,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22222,7 +22846,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -22270,7 +22894,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22282,7 +22906,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22295,7 +22919,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -22320,7 +22944,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22332,7 +22956,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22345,7 +22969,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
 }
 
 type VolumeReadRequest struct {
@@ -22361,7 +22985,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22373,7 +22997,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22386,7 +23010,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -22434,7 +23058,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22446,7 +23070,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22459,7 +23083,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -22488,7 +23112,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22500,7 +23124,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22513,7 +23137,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -22547,7 +23171,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22559,7 +23183,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22572,7 +23196,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -22590,7 +23214,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22602,7 +23226,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22615,7 +23239,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{334}
 }
 
 type InfoRequest struct {
@@ -22626,7 +23250,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22638,7 +23262,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22651,7 +23275,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{335}
 }
 
 type InfoResponse struct {
@@ -22693,7 +23317,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22705,7 +23329,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22718,7 +23342,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{336}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -22945,7 +23569,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22957,7 +23581,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22970,7 +23594,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337}
 }
 
 func (x *Machine) GetSystem() string {
@@ -23030,7 +23654,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23042,7 +23666,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23055,7 +23679,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{338}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -23157,7 +23781,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23169,7 +23793,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23182,7 +23806,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{339}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -23252,7 +23876,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23264,7 +23888,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23277,7 +23901,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{340}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -23354,7 +23978,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23366,7 +23990,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23379,7 +24003,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -23412,7 +24036,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23424,7 +24048,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23437,7 +24061,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{334}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{342}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -23455,7 +24079,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23467,7 +24091,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23480,7 +24104,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{335}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{343}
 }
 
 type DoctorRequest struct {
@@ -23491,7 +24115,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23503,7 +24127,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23516,7 +24140,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{336}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{344}
 }
 
 type DoctorResponse struct {
@@ -23529,7 +24153,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23541,7 +24165,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23554,7 +24178,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -23583,7 +24207,7 @@ type MeshNode struct {
 
 func (x *MeshNode) Reset() {
 	*x = MeshNode{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23595,7 +24219,7 @@ func (x *MeshNode) String() string {
 func (*MeshNode) ProtoMessage() {}
 
 func (x *MeshNode) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23608,7 +24232,7 @@ func (x *MeshNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshNode.ProtoReflect.Descriptor instead.
 func (*MeshNode) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{338}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{346}
 }
 
 func (x *MeshNode) GetKey() []byte {
@@ -23649,7 +24273,7 @@ type Way struct {
 
 func (x *Way) Reset() {
 	*x = Way{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23661,7 +24285,7 @@ func (x *Way) String() string {
 func (*Way) ProtoMessage() {}
 
 func (x *Way) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23674,7 +24298,7 @@ func (x *Way) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Way.ProtoReflect.Descriptor instead.
 func (*Way) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{339}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{347}
 }
 
 func (x *Way) GetNode() string {
@@ -23742,7 +24366,7 @@ type EnableMeshRequest struct {
 
 func (x *EnableMeshRequest) Reset() {
 	*x = EnableMeshRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23754,7 +24378,7 @@ func (x *EnableMeshRequest) String() string {
 func (*EnableMeshRequest) ProtoMessage() {}
 
 func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23767,7 +24391,7 @@ func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshRequest.ProtoReflect.Descriptor instead.
 func (*EnableMeshRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{340}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{348}
 }
 
 func (x *EnableMeshRequest) GetLook() bool {
@@ -23786,7 +24410,7 @@ type EnableMeshResponse struct {
 
 func (x *EnableMeshResponse) Reset() {
 	*x = EnableMeshResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23798,7 +24422,7 @@ func (x *EnableMeshResponse) String() string {
 func (*EnableMeshResponse) ProtoMessage() {}
 
 func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23811,7 +24435,7 @@ func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshResponse.ProtoReflect.Descriptor instead.
 func (*EnableMeshResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{349}
 }
 
 func (x *EnableMeshResponse) GetOutside() []*EnableMeshResponse_Outside {
@@ -23832,7 +24456,7 @@ type LANReport_Device struct {
 
 func (x *LANReport_Device) Reset() {
 	*x = LANReport_Device{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23844,7 +24468,7 @@ func (x *LANReport_Device) String() string {
 func (*LANReport_Device) ProtoMessage() {}
 
 func (x *LANReport_Device) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23885,7 +24509,7 @@ type LANReport_Taken struct {
 
 func (x *LANReport_Taken) Reset() {
 	*x = LANReport_Taken{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23897,7 +24521,7 @@ func (x *LANReport_Taken) String() string {
 func (*LANReport_Taken) ProtoMessage() {}
 
 func (x *LANReport_Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23944,7 +24568,7 @@ type Outside_Server struct {
 
 func (x *Outside_Server) Reset() {
 	*x = Outside_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23956,7 +24580,7 @@ func (x *Outside_Server) String() string {
 func (*Outside_Server) ProtoMessage() {}
 
 func (x *Outside_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24039,7 +24663,7 @@ type Outside_StandIn struct {
 
 func (x *Outside_StandIn) Reset() {
 	*x = Outside_StandIn{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24051,7 +24675,7 @@ func (x *Outside_StandIn) String() string {
 func (*Outside_StandIn) ProtoMessage() {}
 
 func (x *Outside_StandIn) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24091,7 +24715,7 @@ type Outside_FailedLookup struct {
 
 func (x *Outside_FailedLookup) Reset() {
 	*x = Outside_FailedLookup{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24103,7 +24727,7 @@ func (x *Outside_FailedLookup) String() string {
 func (*Outside_FailedLookup) ProtoMessage() {}
 
 func (x *Outside_FailedLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24145,7 +24769,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24157,7 +24781,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24212,7 +24836,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24224,7 +24848,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24271,7 +24895,7 @@ type NameScope_Private struct {
 
 func (x *NameScope_Private) Reset() {
 	*x = NameScope_Private{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24283,7 +24907,7 @@ func (x *NameScope_Private) String() string {
 func (*NameScope_Private) ProtoMessage() {}
 
 func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24323,7 +24947,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24335,7 +24959,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24348,7 +24972,7 @@ func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus_Obstacle.ProtoReflect.Descriptor instead.
 func (*AddressStatus_Obstacle) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120, 0}
 }
 
 func (x *AddressStatus_Obstacle) GetNode() string {
@@ -24377,7 +25001,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24389,7 +25013,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24402,7 +25026,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -24445,7 +25069,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24457,7 +25081,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24470,7 +25094,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -24511,7 +25135,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24523,7 +25147,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24536,7 +25160,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215, 0}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -24564,7 +25188,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24576,7 +25200,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24589,7 +25213,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210, 6}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218, 6}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -24624,13 +25248,14 @@ type CheckEndpointsRequest_Claim struct {
 	Addrs         []string               `protobuf:"bytes,6,rep,name=addrs,proto3" json:"addrs,omitempty"`
 	Aliases       []string               `protobuf:"bytes,7,rep,name=aliases,proto3" json:"aliases,omitempty"`
 	Tenure        uint64                 `protobuf:"varint,8,opt,name=tenure,proto3" json:"tenure,omitempty"`
+	NotByWorker   bool                   `protobuf:"varint,9,opt,name=not_by_worker,json=notByWorker,proto3" json:"not_by_worker,omitempty"` // see Task; older nodes never set it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24642,7 +25267,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24655,7 +25280,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -24714,6 +25339,13 @@ func (x *CheckEndpointsRequest_Claim) GetTenure() uint64 {
 	return 0
 }
 
+func (x *CheckEndpointsRequest_Claim) GetNotByWorker() bool {
+	if x != nil {
+		return x.NotByWorker
+	}
+	return false
+}
+
 // Queued are the replicas of a service that leave a drained node in turn, without a volume.
 type ListVolumesResponse_Queued struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -24727,7 +25359,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24739,7 +25371,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24752,7 +25384,7 @@ func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Queued.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Queued) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234, 0}
 }
 
 func (x *ListVolumesResponse_Queued) GetService() string {
@@ -24799,7 +25431,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24811,7 +25443,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24824,7 +25456,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234, 1}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -24876,7 +25508,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24888,7 +25520,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24901,7 +25533,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -24950,7 +25582,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24962,7 +25594,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24975,7 +25607,7 @@ func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Guard.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Guard) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 0}
 }
 
 func (x *SyncVolumesResponse_Guard) GetName() string {
@@ -25005,7 +25637,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25017,7 +25649,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25030,7 +25662,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 1}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -25076,7 +25708,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25088,7 +25720,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25101,7 +25733,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -25168,7 +25800,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25180,7 +25812,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25193,7 +25825,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -25245,7 +25877,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[410]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25257,7 +25889,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[410]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25270,7 +25902,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -25327,7 +25959,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25339,7 +25971,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25352,7 +25984,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -25394,26 +26026,29 @@ type StatsResponse_Task struct {
 	Dropped     uint64                 `protobuf:"varint,7,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	Connections int32                  `protobuf:"varint,8,opt,name=connections,proto3" json:"connections,omitempty"` // TCP, established
 	// What the task's control group counts; absent where there is none.
-	CpuNs         *uint64           `protobuf:"varint,9,opt,name=cpu_ns,json=cpuNs,proto3,oneof" json:"cpu_ns,omitempty"`              // processor time
-	Memory        *uint64           `protobuf:"varint,10,opt,name=memory,proto3,oneof" json:"memory,omitempty"`                        // bytes, without what the kernel may take back at once
-	MemoryLimit   uint64            `protobuf:"varint,11,opt,name=memory_limit,json=memoryLimit,proto3" json:"memory_limit,omitempty"` // bytes; 0: none of its own
-	Pids          *uint64           `protobuf:"varint,12,opt,name=pids,proto3,oneof" json:"pids,omitempty"`
-	PidsLimit     uint64            `protobuf:"varint,13,opt,name=pids_limit,json=pidsLimit,proto3" json:"pids_limit,omitempty"` // 0: none
-	ReadBytes     uint64            `protobuf:"varint,14,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"` // from block devices
-	WriteBytes    uint64            `protobuf:"varint,15,opt,name=write_bytes,json=writeBytes,proto3" json:"write_bytes,omitempty"`
-	NodeMemory    uint64            `protobuf:"varint,16,opt,name=node_memory,json=nodeMemory,proto3" json:"node_memory,omitempty"` // bytes that the node has
-	NodeCpus      uint32            `protobuf:"varint,17,opt,name=node_cpus,json=nodeCpus,proto3" json:"node_cpus,omitempty"`
-	NodeCpuNs     uint64            `protobuf:"varint,18,opt,name=node_cpu_ns,json=nodeCpuNs,proto3" json:"node_cpu_ns,omitempty"` // that all its processors have counted since it started, idle time included
-	UserNs        uint64            `protobuf:"varint,19,opt,name=user_ns,json=userNs,proto3" json:"user_ns,omitempty"`            // the parts of cpu_ns
-	KernelNs      uint64            `protobuf:"varint,20,opt,name=kernel_ns,json=kernelNs,proto3" json:"kernel_ns,omitempty"`
-	MemoryStat    map[string]uint64 `protobuf:"bytes,21,rep,name=memory_stat,json=memoryStat,proto3" json:"memory_stat,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // the control group's file memory.stat
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CpuNs            *uint64           `protobuf:"varint,9,opt,name=cpu_ns,json=cpuNs,proto3,oneof" json:"cpu_ns,omitempty"`              // processor time
+	Memory           *uint64           `protobuf:"varint,10,opt,name=memory,proto3,oneof" json:"memory,omitempty"`                        // bytes, without what the kernel may take back at once
+	MemoryLimit      uint64            `protobuf:"varint,11,opt,name=memory_limit,json=memoryLimit,proto3" json:"memory_limit,omitempty"` // bytes; 0: none of its own
+	Pids             *uint64           `protobuf:"varint,12,opt,name=pids,proto3,oneof" json:"pids,omitempty"`
+	PidsLimit        uint64            `protobuf:"varint,13,opt,name=pids_limit,json=pidsLimit,proto3" json:"pids_limit,omitempty"` // 0: none
+	ReadBytes        uint64            `protobuf:"varint,14,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"` // from block devices
+	WriteBytes       uint64            `protobuf:"varint,15,opt,name=write_bytes,json=writeBytes,proto3" json:"write_bytes,omitempty"`
+	NodeMemory       uint64            `protobuf:"varint,16,opt,name=node_memory,json=nodeMemory,proto3" json:"node_memory,omitempty"` // bytes that the node has
+	NodeCpus         uint32            `protobuf:"varint,17,opt,name=node_cpus,json=nodeCpus,proto3" json:"node_cpus,omitempty"`
+	NodeCpuNs        uint64            `protobuf:"varint,18,opt,name=node_cpu_ns,json=nodeCpuNs,proto3" json:"node_cpu_ns,omitempty"` // that all its processors have counted since it started, idle time included
+	UserNs           uint64            `protobuf:"varint,19,opt,name=user_ns,json=userNs,proto3" json:"user_ns,omitempty"`            // the parts of cpu_ns
+	KernelNs         uint64            `protobuf:"varint,20,opt,name=kernel_ns,json=kernelNs,proto3" json:"kernel_ns,omitempty"`
+	MemoryStat       map[string]uint64 `protobuf:"bytes,21,rep,name=memory_stat,json=memoryStat,proto3" json:"memory_stat,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // the control group's file memory.stat
+	CpuPeriods       uint64            `protobuf:"varint,22,opt,name=cpu_periods,json=cpuPeriods,proto3" json:"cpu_periods,omitempty"`                                                                           // of its limit of processor time, in which it has run
+	ThrottledPeriods uint64            `protobuf:"varint,23,opt,name=throttled_periods,json=throttledPeriods,proto3" json:"throttled_periods,omitempty"`                                                         // those in which it has reached the limit
+	ThrottledNs      uint64            `protobuf:"varint,24,opt,name=throttled_ns,json=throttledNs,proto3" json:"throttled_ns,omitempty"`                                                                        // that it has waited then
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25425,7 +26060,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25438,7 +26073,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -25588,6 +26223,27 @@ func (x *StatsResponse_Task) GetMemoryStat() map[string]uint64 {
 	return nil
 }
 
+func (x *StatsResponse_Task) GetCpuPeriods() uint64 {
+	if x != nil {
+		return x.CpuPeriods
+	}
+	return 0
+}
+
+func (x *StatsResponse_Task) GetThrottledPeriods() uint64 {
+	if x != nil {
+		return x.ThrottledPeriods
+	}
+	return 0
+}
+
+func (x *StatsResponse_Task) GetThrottledNs() uint64 {
+	if x != nil {
+		return x.ThrottledNs
+	}
+	return 0
+}
+
 // Drop is what the rules of one network, or of the node itself, dropped or refused
 // for one reason, since they were last written.
 type StatsResponse_Drop struct {
@@ -25602,7 +26258,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25614,7 +26270,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25627,7 +26283,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -25671,7 +26327,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25683,7 +26339,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25696,7 +26352,7 @@ func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Machine.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263, 2}
 }
 
 func (x *StatsResponse_Machine) GetCpus() uint32 {
@@ -25745,7 +26401,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[417]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25757,7 +26413,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[417]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25770,7 +26426,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -25807,7 +26463,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25819,7 +26475,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25832,7 +26488,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -25893,7 +26549,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25905,7 +26561,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25918,7 +26574,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -26036,7 +26692,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[410]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26048,7 +26704,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[410]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26061,7 +26717,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -26093,7 +26749,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26105,7 +26761,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26118,7 +26774,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -26180,7 +26836,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[412]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26192,7 +26848,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[412]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26205,7 +26861,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -26236,7 +26892,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26248,7 +26904,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26261,7 +26917,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -26321,7 +26977,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[430]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26333,7 +26989,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[430]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26346,7 +27002,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -26408,7 +27064,7 @@ type EnableMeshResponse_Outside struct {
 
 func (x *EnableMeshResponse_Outside) Reset() {
 	*x = EnableMeshResponse_Outside{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26420,7 +27076,7 @@ func (x *EnableMeshResponse_Outside) String() string {
 func (*EnableMeshResponse_Outside) ProtoMessage() {}
 
 func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26433,7 +27089,7 @@ func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshResponse_Outside.ProtoReflect.Descriptor instead.
 func (*EnableMeshResponse_Outside) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{349, 0}
 }
 
 func (x *EnableMeshResponse_Outside) GetNode() string {
@@ -26454,7 +27110,7 @@ var File_shoal_v1_shoal_proto protoreflect.FileDescriptor
 
 const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
-	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\x97\n" +
+	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\xe4\n" +
 	"\n" +
 	"\aNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -26487,7 +27143,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"encrypting\x12\x1d\n" +
 	"\tconverted\x18\x83\x01 \x01(\bR\tconverted\x12*\n" +
 	"\x10encrypting_waits\x18\x84\x01 \x03(\tR\x0fencryptingWaits\x12\x1b\n" +
-	"\bwarnings\x18\xa0\x01 \x03(\tR\bwarnings\x1a9\n" +
+	"\bwarnings\x18\xa0\x01 \x03(\tR\bwarnings\x12-\n" +
+	"\x05asked\x18\xaa\x01 \x01(\v2\x16.shoal.v1.AskedNetworkR\x05asked\x12\x1c\n" +
+	"\tby_worker\x18\xab\x01 \x01(\bR\bbyWorker\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -27065,7 +27723,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bStopping\x12\x16\n" +
 	"\x06signal\x18\x01 \x01(\tR\x06signal\x12\x1e\n" +
 	"\bgrace_ns\x18\x02 \x01(\x03H\x00R\agraceNs\x88\x01\x01B\v\n" +
-	"\t_grace_ns\"\xfe\x05\n" +
+	"\t_grace_ns\"\x9c\x06\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -27093,7 +27751,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vvolume_note\x18\x15 \x01(\tR\n" +
 	"volumeNote\x12+\n" +
 	"\afinding\x18\x16 \x01(\v2\x11.shoal.v1.FindingR\afinding\x12\x16\n" +
-	"\x06docker\x18\x17 \x01(\tR\x06docker\"\x82\x01\n" +
+	"\x06docker\x18\x17 \x01(\tR\x06docker\x12\x1c\n" +
+	"\tby_worker\x18\xaa\x01 \x01(\bR\bbyWorker\"\x82\x01\n" +
 	"\x06CutOff\x12\x19\n" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12%\n" +
 	"\x05cause\x18\x02 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12\x1a\n" +
@@ -27172,7 +27831,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"updated_ms\x18\x06 \x01(\x03R\tupdatedMsB\x0f\n" +
 	"\r_task_history\"\x14\n" +
-	"\x12ShowClusterRequest\"\xc2\x02\n" +
+	"\x12ShowClusterRequest\"\xaa\x03\n" +
 	"\x13ShowClusterResponse\x12+\n" +
 	"\acluster\x18\x01 \x01(\v2\x11.shoal.v1.ClusterR\acluster\x125\n" +
 	"\bsettings\x18\x02 \x01(\v2\x19.shoal.v1.ClusterSettingsR\bsettings\x12\x1f\n" +
@@ -27182,27 +27841,69 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"encrypting\x18\x82\x01 \x01(\tR\n" +
 	"encrypting\x12*\n" +
-	"\x10encrypting_waits\x18\x83\x01 \x03(\tR\x0fencryptingWaitsB\v\n" +
+	"\x10encrypting_waits\x18\x83\x01 \x03(\tR\x0fencryptingWaits\x12(\n" +
+	"\x0fcontainer_scope\x18\xaa\x01 \x01(\tR\x0econtainerScope\x12<\n" +
+	"\rremote_change\x18\xab\x01 \x01(\v2\x16.shoal.v1.RemoteChangeR\fremoteChangeB\v\n" +
 	"\t_autolock\"$\n" +
 	"\x12SetAutolockRequest\x12\x0e\n" +
 	"\x02on\x18\x01 \x01(\bR\x02on\"'\n" +
 	"\x13SetAutolockResponse\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\"\xd8\x01\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\"\x82\x02\n" +
 	"\x14UpdateClusterRequest\x125\n" +
 	"\bsettings\x18\x01 \x01(\v2\x19.shoal.v1.ClusterSettingsR\bsettings\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12!\n" +
 	"\tplain_tcp\x18\x96\x01 \x01(\bH\x00R\bplainTcp\x88\x01\x01\x12+\n" +
-	"\x0emesh_isolation\x18\xa0\x01 \x01(\bH\x01R\rmeshIsolation\x88\x01\x01B\f\n" +
+	"\x0emesh_isolation\x18\xa0\x01 \x01(\bH\x01R\rmeshIsolation\x88\x01\x01\x12(\n" +
+	"\x0fcontainer_scope\x18\xaa\x01 \x01(\tR\x0econtainerScopeB\f\n" +
 	"\n" +
 	"_plain_tcpB\x11\n" +
 	"\x0f_mesh_isolation\"\x17\n" +
-	"\x15UpdateClusterResponse\"\x99\x01\n" +
+	"\x15UpdateClusterResponse\"\xc1\x03\n" +
 	"\x14ChangeOwnTaskRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12/\n" +
 	"\x04stop\x18\x02 \x01(\v2\x19.shoal.v1.StopTaskRequestH\x00R\x04stop\x122\n" +
-	"\x05start\x18\x03 \x01(\v2\x1a.shoal.v1.StartTaskRequestH\x00R\x05startB\b\n" +
-	"\x06change\"\x17\n" +
-	"\x15ChangeOwnTaskResponse\"\xcc\x03\n" +
+	"\x05start\x18\x03 \x01(\v2\x1a.shoal.v1.StartTaskRequestH\x00R\x05start\x125\n" +
+	"\x06create\x18\x04 \x01(\v2\x1b.shoal.v1.CreateTaskRequestH\x00R\x06create\x125\n" +
+	"\x06rename\x18\x05 \x01(\v2\x1b.shoal.v1.RenameTaskRequestH\x00R\x06rename\x125\n" +
+	"\x06update\x18\x06 \x01(\v2\x1b.shoal.v1.UpdateTaskRequestH\x00R\x06update\x12;\n" +
+	"\aconnect\x18\a \x01(\v2\x1f.shoal.v1.ConnectNetworkRequestH\x00R\aconnect\x12D\n" +
+	"\n" +
+	"disconnect\x18\b \x01(\v2\".shoal.v1.DisconnectNetworkRequestH\x00R\n" +
+	"disconnectB\b\n" +
+	"\x06change\";\n" +
+	"\x15ChangeOwnTaskResponse\x12\"\n" +
+	"\x04task\x18\x01 \x01(\v2\x0e.shoal.v1.TaskR\x04task\"\x8b\x01\n" +
+	"\x17ChangeOwnNetworkRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
+	"\x06create\x18\x02 \x01(\v2\x1e.shoal.v1.CreateNetworkRequestH\x00R\x06create\x12\x18\n" +
+	"\x06remove\x18\x03 \x01(\tH\x00R\x06removeB\b\n" +
+	"\x06change\"G\n" +
+	"\x18ChangeOwnNetworkResponse\x12+\n" +
+	"\anetwork\x18\x01 \x01(\v2\x11.shoal.v1.NetworkR\anetwork\">\n" +
+	"\x16ListOwnNetworksRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
+	"\x03ref\x18\x02 \x01(\tR\x03ref\"H\n" +
+	"\x17ListOwnNetworksResponse\x12-\n" +
+	"\bnetworks\x18\x01 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\"\xa9\x01\n" +
+	"\fAskedNetwork\x12\x1e\n" +
+	"\n" +
+	"attachable\x18\x01 \x01(\bR\n" +
+	"attachable\x12=\n" +
+	"\aoptions\x18\x02 \x03(\v2#.shoal.v1.AskedNetwork.OptionsEntryR\aoptions\x1a:\n" +
+	"\fOptionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa5\x01\n" +
+	"\fRemoteChange\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06action\x18\x03 \x01(\tR\x06action\x12\x12\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\x12\x12\n" +
+	"\x04from\x18\x05 \x01(\tR\x04from\x12\x18\n" +
+	"\areplica\x18\x06 \x01(\bR\areplica\x12\x13\n" +
+	"\x05at_ms\x18\a \x01(\x03R\x04atMs\"I\n" +
+	"\x17NoteRemoteChangeRequest\x12.\n" +
+	"\x06change\x18\x01 \x01(\v2\x16.shoal.v1.RemoteChangeR\x06change\"\x1a\n" +
+	"\x18NoteRemoteChangeResponse\"\xcc\x03\n" +
 	"\x04User\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -27367,7 +28068,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bservices\x18\x01 \x03(\v2\x11.shoal.v1.ServiceR\bservices\x12$\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x0e.shoal.v1.TaskR\x05tasks\x12-\n" +
 	"\bnetworks\x18\x03 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\x12(\n" +
-	"\x05nodes\x18\x04 \x03(\v2\x12.shoal.v1.NodeInfoR\x05nodes\"\xab\a\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x12.shoal.v1.NodeInfoR\x05nodes\"\xf3\a\n" +
 	"\x14CreateNetworkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06driver\x18\x02 \x01(\tR\x06driver\x12B\n" +
@@ -27390,7 +28091,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vconfig_only\x18\x11 \x01(\bR\n" +
 	"configOnly\x12\x1f\n" +
 	"\vconfig_from\x18\x12 \x01(\tR\n" +
-	"configFrom\x1a9\n" +
+	"configFrom\x12-\n" +
+	"\x05asked\x18\xaa\x01 \x01(\v2\x16.shoal.v1.AskedNetworkR\x05asked\x12\x17\n" +
+	"\x06engine\x18\xab\x01 \x01(\tR\x06engine\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -27937,10 +28640,10 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0eReportResponse\x12\x1f\n" +
 	"\vwant_images\x18\x01 \x01(\bR\n" +
 	"wantImages\x12#\n" +
-	"\rvolumes_index\x18\x02 \x01(\x04R\fvolumesIndex\"\xb5\x02\n" +
+	"\rvolumes_index\x18\x02 \x01(\x04R\fvolumesIndex\"\xd9\x02\n" +
 	"\x15CheckEndpointsRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12=\n" +
-	"\x06claims\x18\x02 \x03(\v2%.shoal.v1.CheckEndpointsRequest.ClaimR\x06claims\x1a\xc8\x01\n" +
+	"\x06claims\x18\x02 \x03(\v2%.shoal.v1.CheckEndpointsRequest.ClaimR\x06claims\x1a\xec\x01\n" +
 	"\x05Claim\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12\x1b\n" +
@@ -27949,7 +28652,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\anetwork\x18\x05 \x01(\tR\anetwork\x12\x14\n" +
 	"\x05addrs\x18\x06 \x03(\tR\x05addrs\x12\x18\n" +
 	"\aaliases\x18\a \x03(\tR\aaliases\x12\x16\n" +
-	"\x06tenure\x18\b \x01(\x04R\x06tenure\".\n" +
+	"\x06tenure\x18\b \x01(\x04R\x06tenure\x12\"\n" +
+	"\rnot_by_worker\x18\t \x01(\bR\vnotByWorker\".\n" +
 	"\x16CheckEndpointsResponse\x12\x14\n" +
 	"\x05wrong\x18\x01 \x03(\rR\x05wrong\"\xa1\x01\n" +
 	"\tImageNeed\x12\x10\n" +
@@ -28191,7 +28895,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05tasks\x18\x01 \x03(\v2\x13.shoal.v1.LocalTaskR\x05tasks\x12-\n" +
 	"\bnetworks\x18\x02 \x03(\v2\x11.shoal.v1.NetworkR\bnetworks\x12\x1d\n" +
 	"\n" +
-	"volume_dir\x18\x03 \x01(\tR\tvolumeDir\"\xcd\x04\n" +
+	"volume_dir\x18\x03 \x01(\tR\tvolumeDir\"\xd3\x05\n" +
 	"\tLocalTask\x12\"\n" +
 	"\x04task\x18\x01 \x01(\v2\x0e.shoal.v1.TaskR\x04task\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x1a\n" +
@@ -28211,12 +28915,17 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\asettled\x18\r \x01(\bR\asettled\x12\x12\n" +
 	"\x04size\x18\x0e \x01(\x03R\x04size\x12\x10\n" +
 	"\x03run\x18\x0f \x01(\x05R\x03run\x12%\n" +
-	"\x05cause\x18\x10 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x1an\n" +
+	"\x05cause\x18\x10 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12E\n" +
+	"\vlog_options\x18\xaa\x01 \x03(\v2#.shoal.v1.LocalTask.LogOptionsEntryR\n" +
+	"logOptions\x1an\n" +
 	"\x05Check\x12\x19\n" +
 	"\bstart_ns\x18\x01 \x01(\x03R\astartNs\x12\x15\n" +
 	"\x06end_ns\x18\x02 \x01(\x03R\x05endNs\x12\x1b\n" +
 	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12\x16\n" +
-	"\x06output\x18\x04 \x01(\tR\x06output\";\n" +
+	"\x06output\x18\x04 \x01(\tR\x06output\x1a=\n" +
+	"\x0fLogOptionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\";\n" +
 	"\x12RecordEventRequest\x12%\n" +
 	"\x05event\x18\x01 \x01(\v2\x0f.shoal.v1.EventR\x05event\"\x15\n" +
 	"\x13RecordEventResponse\"*\n" +
@@ -28228,12 +28937,13 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x12VolumeKeepResponse\":\n" +
 	"\fStatsRequest\x12\x14\n" +
 	"\x05tasks\x18\x01 \x03(\tR\x05tasks\x12\x14\n" +
-	"\x05drops\x18\x02 \x01(\bR\x05drops\"\xb5\t\n" +
+	"\x05drops\x18\x02 \x01(\bR\x05drops\"\xa6\n" +
+	"\n" +
 	"\rStatsResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x122\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x1c.shoal.v1.StatsResponse.TaskR\x05tasks\x122\n" +
 	"\x05drops\x18\x03 \x03(\v2\x1c.shoal.v1.StatsResponse.DropR\x05drops\x129\n" +
-	"\amachine\x18\x04 \x01(\v2\x1f.shoal.v1.StatsResponse.MachineR\amachine\x1a\xef\x05\n" +
+	"\amachine\x18\x04 \x01(\v2\x1f.shoal.v1.StatsResponse.MachineR\amachine\x1a\xe0\x06\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x19\n" +
@@ -28263,7 +28973,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\auser_ns\x18\x13 \x01(\x04R\x06userNs\x12\x1b\n" +
 	"\tkernel_ns\x18\x14 \x01(\x04R\bkernelNs\x12M\n" +
 	"\vmemory_stat\x18\x15 \x03(\v2,.shoal.v1.StatsResponse.Task.MemoryStatEntryR\n" +
-	"memoryStat\x1a=\n" +
+	"memoryStat\x12\x1f\n" +
+	"\vcpu_periods\x18\x16 \x01(\x04R\n" +
+	"cpuPeriods\x12+\n" +
+	"\x11throttled_periods\x18\x17 \x01(\x04R\x10throttledPeriods\x12!\n" +
+	"\fthrottled_ns\x18\x18 \x01(\x04R\vthrottledNs\x1a=\n" +
 	"\x0fMemoryStatEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01B\t\n" +
@@ -28430,7 +29144,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06status\x18\x01 \x01(\v2\x14.shoal.v1.TaskStatusR\x06status\"\x15\n" +
 	"\x13SaveSnapshotRequest\"2\n" +
 	"\x14SaveSnapshotResponse\x12\x1a\n" +
-	"\bsnapshot\x18\x01 \x01(\fR\bsnapshot\"\xb1\x02\n" +
+	"\bsnapshot\x18\x01 \x01(\fR\bsnapshot\"\xc7\x02\n" +
 	"\x05Image\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03ref\x18\x02 \x01(\tR\x03ref\x12\x16\n" +
@@ -28441,7 +29155,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06in_use\x18\x06 \x03(\tR\x05inUse\x12\x18\n" +
 	"\adamaged\x18\a \x01(\bR\adamaged\x123\n" +
 	"\x06labels\x18\b \x03(\v2\x1b.shoal.v1.Image.LabelsEntryR\x06labels\x12\x16\n" +
-	"\x06parent\x18\t \x01(\tR\x06parent\x1a9\n" +
+	"\x06parent\x18\t \x01(\tR\x06parent\x12\x14\n" +
+	"\x05local\x18\n" +
+	" \x01(\bR\x05local\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x12\n" +
@@ -28734,7 +29450,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\aoutside\x18\x01 \x03(\v2$.shoal.v1.EnableMeshResponse.OutsideR\aoutside\x1a/\n" +
 	"\aOutside\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03why\x18\x02 \x01(\tR\x03why2\x863\n" +
+	"\x03why\x18\x02 \x01(\tR\x03why2\x945\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -28837,7 +29553,10 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0eChangeAttached\x12\x1f.shoal.v1.ChangeAttachedRequest\x1a .shoal.v1.ChangeAttachedResponse\x12Y\n" +
 	"\x10ConfigureNetwork\x12!.shoal.v1.ConfigureNetworkRequest\x1a\".shoal.v1.ConfigureNetworkResponse\x12M\n" +
 	"\fOfferAddress\x12\x1d.shoal.v1.OfferAddressRequest\x1a\x1e.shoal.v1.OfferAddressResponse\x12P\n" +
-	"\rChangeOwnTask\x12\x1e.shoal.v1.ChangeOwnTaskRequest\x1a\x1f.shoal.v1.ChangeOwnTaskResponse2\xe3\x17\n" +
+	"\rChangeOwnTask\x12\x1e.shoal.v1.ChangeOwnTaskRequest\x1a\x1f.shoal.v1.ChangeOwnTaskResponse\x12Y\n" +
+	"\x10ChangeOwnNetwork\x12!.shoal.v1.ChangeOwnNetworkRequest\x1a\".shoal.v1.ChangeOwnNetworkResponse\x12V\n" +
+	"\x0fListOwnNetworks\x12 .shoal.v1.ListOwnNetworksRequest\x1a!.shoal.v1.ListOwnNetworksResponse\x12Y\n" +
+	"\x10NoteRemoteChange\x12!.shoal.v1.NoteRemoteChangeRequest\x1a\".shoal.v1.NoteRemoteChangeResponse2\xe3\x17\n" +
 	"\x04Node\x12D\n" +
 	"\tImageList\x12\x1a.shoal.v1.ImageListRequest\x1a\x1b.shoal.v1.ImageListResponse\x12F\n" +
 	"\tImagePull\x12\x1a.shoal.v1.ImagePullRequest\x1a\x1b.shoal.v1.ImagePullResponse0\x01\x12F\n" +
@@ -28913,7 +29632,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 422)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 432)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -28986,951 +29705,982 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*UpdateClusterResponse)(nil),             // 68: shoal.v1.UpdateClusterResponse
 	(*ChangeOwnTaskRequest)(nil),              // 69: shoal.v1.ChangeOwnTaskRequest
 	(*ChangeOwnTaskResponse)(nil),             // 70: shoal.v1.ChangeOwnTaskResponse
-	(*User)(nil),                              // 71: shoal.v1.User
-	(*CredentialRequest)(nil),                 // 72: shoal.v1.CredentialRequest
-	(*UserKey)(nil),                           // 73: shoal.v1.UserKey
-	(*CreateUserRequest)(nil),                 // 74: shoal.v1.CreateUserRequest
-	(*CreateUserResponse)(nil),                // 75: shoal.v1.CreateUserResponse
-	(*UpdateUserRequest)(nil),                 // 76: shoal.v1.UpdateUserRequest
-	(*UpdateUserResponse)(nil),                // 77: shoal.v1.UpdateUserResponse
-	(*ListUsersRequest)(nil),                  // 78: shoal.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),                 // 79: shoal.v1.ListUsersResponse
-	(*RemoveUserRequest)(nil),                 // 80: shoal.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),                // 81: shoal.v1.RemoveUserResponse
-	(*AcceptInvitationRequest)(nil),           // 82: shoal.v1.AcceptInvitationRequest
-	(*RenewLoginRequest)(nil),                 // 83: shoal.v1.RenewLoginRequest
-	(*Login)(nil),                             // 84: shoal.v1.Login
-	(*ShowLoginRequest)(nil),                  // 85: shoal.v1.ShowLoginRequest
-	(*ShowLoginResponse)(nil),                 // 86: shoal.v1.ShowLoginResponse
-	(*ShowPageTokenRequest)(nil),              // 87: shoal.v1.ShowPageTokenRequest
-	(*ShowPageTokenResponse)(nil),             // 88: shoal.v1.ShowPageTokenResponse
-	(*CheckPageTokenRequest)(nil),             // 89: shoal.v1.CheckPageTokenRequest
-	(*CheckPageTokenResponse)(nil),            // 90: shoal.v1.CheckPageTokenResponse
-	(*Actor)(nil),                             // 91: shoal.v1.Actor
-	(*AuditEntry)(nil),                        // 92: shoal.v1.AuditEntry
-	(*ListAuditRequest)(nil),                  // 93: shoal.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),                 // 94: shoal.v1.ListAuditResponse
-	(*RecordAuditRequest)(nil),                // 95: shoal.v1.RecordAuditRequest
-	(*RecordAuditResponse)(nil),               // 96: shoal.v1.RecordAuditResponse
-	(*AuthorizeRequest)(nil),                  // 97: shoal.v1.AuthorizeRequest
-	(*AuthorizeResponse)(nil),                 // 98: shoal.v1.AuthorizeResponse
-	(*ImageRights)(nil),                       // 99: shoal.v1.ImageRights
-	(*ReadViewRequest)(nil),                   // 100: shoal.v1.ReadViewRequest
-	(*ReadViewResponse)(nil),                  // 101: shoal.v1.ReadViewResponse
-	(*CreateNetworkRequest)(nil),              // 102: shoal.v1.CreateNetworkRequest
-	(*CreateNetworkResponse)(nil),             // 103: shoal.v1.CreateNetworkResponse
-	(*ListNetworksRequest)(nil),               // 104: shoal.v1.ListNetworksRequest
-	(*ListNetworksResponse)(nil),              // 105: shoal.v1.ListNetworksResponse
-	(*RemoveNetworkRequest)(nil),              // 106: shoal.v1.RemoveNetworkRequest
-	(*RemoveNetworkResponse)(nil),             // 107: shoal.v1.RemoveNetworkResponse
-	(*EncryptNetworkRequest)(nil),             // 108: shoal.v1.EncryptNetworkRequest
-	(*EncryptNetworkResponse)(nil),            // 109: shoal.v1.EncryptNetworkResponse
-	(*EncryptClusterRequest)(nil),             // 110: shoal.v1.EncryptClusterRequest
-	(*EncryptClusterResponse)(nil),            // 111: shoal.v1.EncryptClusterResponse
-	(*Address)(nil),                           // 112: shoal.v1.Address
-	(*AddressStatus)(nil),                     // 113: shoal.v1.AddressStatus
-	(*AddressState)(nil),                      // 114: shoal.v1.AddressState
-	(*CreateAddressRequest)(nil),              // 115: shoal.v1.CreateAddressRequest
-	(*CreateAddressResponse)(nil),             // 116: shoal.v1.CreateAddressResponse
-	(*UpdateAddressRequest)(nil),              // 117: shoal.v1.UpdateAddressRequest
-	(*UpdateAddressResponse)(nil),             // 118: shoal.v1.UpdateAddressResponse
-	(*MoveAddressRequest)(nil),                // 119: shoal.v1.MoveAddressRequest
-	(*MoveAddressResponse)(nil),               // 120: shoal.v1.MoveAddressResponse
-	(*ListAddressesRequest)(nil),              // 121: shoal.v1.ListAddressesRequest
-	(*ListAddressesResponse)(nil),             // 122: shoal.v1.ListAddressesResponse
-	(*RemoveAddressRequest)(nil),              // 123: shoal.v1.RemoveAddressRequest
-	(*RemoveAddressResponse)(nil),             // 124: shoal.v1.RemoveAddressResponse
-	(*ConnectNetworkRequest)(nil),             // 125: shoal.v1.ConnectNetworkRequest
-	(*ConnectNetworkResponse)(nil),            // 126: shoal.v1.ConnectNetworkResponse
-	(*DisconnectNetworkRequest)(nil),          // 127: shoal.v1.DisconnectNetworkRequest
-	(*DisconnectNetworkResponse)(nil),         // 128: shoal.v1.DisconnectNetworkResponse
-	(*WatchRequest)(nil),                      // 129: shoal.v1.WatchRequest
-	(*WatchResponse)(nil),                     // 130: shoal.v1.WatchResponse
-	(*EventsRequest)(nil),                     // 131: shoal.v1.EventsRequest
-	(*Event)(nil),                             // 132: shoal.v1.Event
-	(*CreateServiceRequest)(nil),              // 133: shoal.v1.CreateServiceRequest
-	(*CreateServiceResponse)(nil),             // 134: shoal.v1.CreateServiceResponse
-	(*UpdateServiceRequest)(nil),              // 135: shoal.v1.UpdateServiceRequest
-	(*UpdateServiceResponse)(nil),             // 136: shoal.v1.UpdateServiceResponse
-	(*ListServicesRequest)(nil),               // 137: shoal.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),              // 138: shoal.v1.ListServicesResponse
-	(*RemoveServiceRequest)(nil),              // 139: shoal.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),             // 140: shoal.v1.RemoveServiceResponse
-	(*CreateTaskRequest)(nil),                 // 141: shoal.v1.CreateTaskRequest
-	(*CreateTaskResponse)(nil),                // 142: shoal.v1.CreateTaskResponse
-	(*ListTasksRequest)(nil),                  // 143: shoal.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),                 // 144: shoal.v1.ListTasksResponse
-	(*StopTaskRequest)(nil),                   // 145: shoal.v1.StopTaskRequest
-	(*StopTaskResponse)(nil),                  // 146: shoal.v1.StopTaskResponse
-	(*StartTaskRequest)(nil),                  // 147: shoal.v1.StartTaskRequest
-	(*StartTaskResponse)(nil),                 // 148: shoal.v1.StartTaskResponse
-	(*RenameTaskRequest)(nil),                 // 149: shoal.v1.RenameTaskRequest
-	(*RenameTaskResponse)(nil),                // 150: shoal.v1.RenameTaskResponse
-	(*UpdateTaskRequest)(nil),                 // 151: shoal.v1.UpdateTaskRequest
-	(*ListAttachableRequest)(nil),             // 152: shoal.v1.ListAttachableRequest
-	(*ListAttachableResponse)(nil),            // 153: shoal.v1.ListAttachableResponse
-	(*ListAttachedRequest)(nil),               // 154: shoal.v1.ListAttachedRequest
-	(*ListAttachedResponse)(nil),              // 155: shoal.v1.ListAttachedResponse
-	(*ChangeAttachedRequest)(nil),             // 156: shoal.v1.ChangeAttachedRequest
-	(*ChangeAttachedResponse)(nil),            // 157: shoal.v1.ChangeAttachedResponse
-	(*OfferAddressRequest)(nil),               // 158: shoal.v1.OfferAddressRequest
-	(*OfferAddressResponse)(nil),              // 159: shoal.v1.OfferAddressResponse
-	(*Attached)(nil),                          // 160: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),                // 161: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),                  // 162: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),                 // 163: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),                 // 164: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),                // 165: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),                 // 166: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),                // 167: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),                   // 168: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),                  // 169: shoal.v1.JoinNodeResponse
-	(*AdoptRequest)(nil),                      // 170: shoal.v1.AdoptRequest
-	(*AdoptResponse)(nil),                     // 171: shoal.v1.AdoptResponse
-	(*Certificate)(nil),                       // 172: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),           // 173: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),          // 174: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                              // 175: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),                  // 176: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),                 // 177: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),                  // 178: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),                 // 179: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),                // 180: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),               // 181: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),                     // 182: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),                    // 183: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),                  // 184: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),                 // 185: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),                   // 186: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),                  // 187: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),               // 188: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),              // 189: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),                 // 190: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),                // 191: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),                 // 192: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),                // 193: shoal.v1.UpdateBlobResponse
-	(*ReplaceBlobRequest)(nil),                // 194: shoal.v1.ReplaceBlobRequest
-	(*ReplaceBlobResponse)(nil),               // 195: shoal.v1.ReplaceBlobResponse
-	(*ListBlobsRequest)(nil),                  // 196: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),                 // 197: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),                 // 198: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),                // 199: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),                  // 200: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),                 // 201: shoal.v1.TaskBlobsResponse
-	(*RenewLeasesRequest)(nil),                // 202: shoal.v1.RenewLeasesRequest
-	(*RenewLeasesResponse)(nil),               // 203: shoal.v1.RenewLeasesResponse
-	(*Change)(nil),                            // 204: shoal.v1.Change
-	(*CheckChangesRequest)(nil),               // 205: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),              // 206: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),                // 207: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),               // 208: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                             // 209: shoal.v1.Trust
-	(*GossipKey)(nil),                         // 210: shoal.v1.GossipKey
-	(*ReportRequest)(nil),                     // 211: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                         // 212: shoal.v1.HeldImage
-	(*ReportResponse)(nil),                    // 213: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),             // 214: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),            // 215: shoal.v1.CheckEndpointsResponse
-	(*ImageNeed)(nil),                         // 216: shoal.v1.ImageNeed
-	(*CheckImagesRequest)(nil),                // 217: shoal.v1.CheckImagesRequest
-	(*CheckImagesResponse)(nil),               // 218: shoal.v1.CheckImagesResponse
-	(*ListImageNeedsRequest)(nil),             // 219: shoal.v1.ListImageNeedsRequest
-	(*ListImageNeedsResponse)(nil),            // 220: shoal.v1.ListImageNeedsResponse
-	(*FindImageRequest)(nil),                  // 221: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),                 // 222: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                        // 223: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                        // 224: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),                     // 225: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),                // 226: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),               // 227: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),                 // 228: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),                // 229: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),                // 230: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),               // 231: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),                   // 232: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),                  // 233: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),                 // 234: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),                // 235: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                      // 236: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),                     // 237: shoal.v1.FlowsResponse
-	(*Flow)(nil),                              // 238: shoal.v1.Flow
-	(*TraceRequest)(nil),                      // 239: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                      // 240: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),                     // 241: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                       // 242: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),                     // 243: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                      // 244: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),                     // 245: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),                 // 246: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),                // 247: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                         // 248: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),                // 249: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),               // 250: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),              // 251: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),             // 252: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),                 // 253: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),                // 254: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                      // 255: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),                     // 256: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),                     // 257: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),                    // 258: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                       // 259: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),                     // 260: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),                    // 261: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                      // 262: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                       // 263: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                      // 264: shoal.v1.LogsResponse
-	(*CopySource)(nil),                        // 265: shoal.v1.CopySource
-	(*CopyRequest)(nil),                       // 266: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                      // 267: shoal.v1.CopyResponse
-	(*ForwardRequest)(nil),                    // 268: shoal.v1.ForwardRequest
-	(*ForwardResponse)(nil),                   // 269: shoal.v1.ForwardResponse
-	(*KillRequest)(nil),                       // 270: shoal.v1.KillRequest
-	(*KillResponse)(nil),                      // 271: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                      // 272: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),                     // 273: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                      // 274: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),                     // 275: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),                    // 276: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),                   // 277: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),                     // 278: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),                    // 279: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),                     // 280: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),                    // 281: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                        // 282: shoal.v1.TopRequest
-	(*TopResponse)(nil),                       // 283: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                       // 284: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                      // 285: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),               // 286: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),              // 287: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                             // 288: shoal.v1.Image
-	(*ImageListRequest)(nil),                  // 289: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),                 // 290: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),                  // 291: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),                 // 292: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),                     // 293: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),                  // 294: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),                 // 295: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),               // 296: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),              // 297: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),                // 298: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),                 // 299: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),               // 300: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),               // 301: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),              // 302: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),                  // 303: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),                 // 304: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),                   // 305: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),                  // 306: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),                  // 307: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),                 // 308: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),                 // 309: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),                  // 310: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),                 // 311: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                            // 312: shoal.v1.Volume
-	(*VolumeListRequest)(nil),                 // 313: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 314: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 315: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 316: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 317: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 318: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 319: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 320: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 321: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 322: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 323: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 324: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),            // 325: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 326: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 327: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 328: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 329: shoal.v1.InfoResponse
-	(*Machine)(nil),                           // 330: shoal.v1.Machine
-	(*InitRequest)(nil),                       // 331: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 332: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 333: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 334: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 335: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 336: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 337: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 338: shoal.v1.DoctorResponse
-	(*MeshNode)(nil),                          // 339: shoal.v1.MeshNode
-	(*Way)(nil),                               // 340: shoal.v1.Way
-	(*EnableMeshRequest)(nil),                 // 341: shoal.v1.EnableMeshRequest
-	(*EnableMeshResponse)(nil),                // 342: shoal.v1.EnableMeshResponse
-	nil,                                       // 343: shoal.v1.Network.LabelsEntry
-	nil,                                       // 344: shoal.v1.Network.OptionsEntry
-	nil,                                       // 345: shoal.v1.Network.ReservedEntry
-	nil,                                       // 346: shoal.v1.Network.IpamOptionsEntry
-	nil,                                       // 347: shoal.v1.Network.ConfigsEntry
-	nil,                                       // 348: shoal.v1.Network.ParentsEntry
-	nil,                                       // 349: shoal.v1.NetworkConfig.ReservedEntry
-	nil,                                       // 350: shoal.v1.NetworkConfig.OptionsEntry
-	(*LANReport_Device)(nil),                  // 351: shoal.v1.LANReport.Device
-	(*LANReport_Taken)(nil),                   // 352: shoal.v1.LANReport.Taken
-	nil,                                       // 353: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 354: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 355: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 356: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 357: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 358: shoal.v1.ServiceSpec.LabelsEntry
-	(*Outside_Server)(nil),                    // 359: shoal.v1.Outside.Server
-	(*Outside_StandIn)(nil),                   // 360: shoal.v1.Outside.StandIn
-	(*Outside_FailedLookup)(nil),              // 361: shoal.v1.Outside.FailedLookup
-	(*ProxyCertificatesResponse_Host)(nil),    // 362: shoal.v1.ProxyCertificatesResponse.Host
-	nil,                                       // 363: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	(*ProxyChallengesResponse_Challenge)(nil), // 364: shoal.v1.ProxyChallengesResponse.Challenge
-	(*NameScope_Private)(nil),                 // 365: shoal.v1.NameScope.Private
-	nil,                                       // 366: shoal.v1.Cause.ArgsEntry
-	nil,                                       // 367: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                       // 368: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                       // 369: shoal.v1.User.QuotaEntry
-	nil,                                       // 370: shoal.v1.User.UsedEntry
-	nil,                                       // 371: shoal.v1.UpdateUserRequest.SetQuotaEntry
-	nil,                                       // 372: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                       // 373: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                       // 374: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                       // 375: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	nil,                                       // 376: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),            // 377: shoal.v1.AddressStatus.Obstacle
-	nil,                                       // 378: shoal.v1.Event.AttributesEntry
-	nil,                                       // 379: shoal.v1.Attached.LabelsEntry
-	nil,                                       // 380: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	nil,                                       // 381: shoal.v1.JoinNodeResponse.SubnetsEntry
-	(*ShowCAResponse_Root)(nil),               // 382: shoal.v1.ShowCAResponse.Root
-	nil,                                       // 383: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil),       // 384: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),         // 385: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 386: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 387: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 388: shoal.v1.ReportRequest.EncryptingWaitsEntry
-	nil,                                       // 389: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 390: shoal.v1.ReportRequest.CanaryCountsEntry
-	nil,                                       // 391: shoal.v1.ReportRequest.MissedBackendsEntry
-	(*ReportRequest_Fault)(nil),               // 392: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil),       // 393: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 394: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 395: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 396: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 397: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 398: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 399: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 400: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 401: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),                // 402: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 403: shoal.v1.LocalTask.Check
-	(*StatsResponse_Task)(nil),                // 404: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 405: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 406: shoal.v1.StatsResponse.Machine
-	nil,                                       // 407: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 408: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 409: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 410: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 411: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 412: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 413: shoal.v1.ChangesResponse.Change
-	nil,                                       // 414: shoal.v1.Image.LabelsEntry
-	nil,                                       // 415: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 416: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 417: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 418: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 419: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),              // 420: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 421: shoal.v1.DoctorResponse.Object
-	(*EnableMeshResponse_Outside)(nil),        // 422: shoal.v1.EnableMeshResponse.Outside
+	(*ChangeOwnNetworkRequest)(nil),           // 71: shoal.v1.ChangeOwnNetworkRequest
+	(*ChangeOwnNetworkResponse)(nil),          // 72: shoal.v1.ChangeOwnNetworkResponse
+	(*ListOwnNetworksRequest)(nil),            // 73: shoal.v1.ListOwnNetworksRequest
+	(*ListOwnNetworksResponse)(nil),           // 74: shoal.v1.ListOwnNetworksResponse
+	(*AskedNetwork)(nil),                      // 75: shoal.v1.AskedNetwork
+	(*RemoteChange)(nil),                      // 76: shoal.v1.RemoteChange
+	(*NoteRemoteChangeRequest)(nil),           // 77: shoal.v1.NoteRemoteChangeRequest
+	(*NoteRemoteChangeResponse)(nil),          // 78: shoal.v1.NoteRemoteChangeResponse
+	(*User)(nil),                              // 79: shoal.v1.User
+	(*CredentialRequest)(nil),                 // 80: shoal.v1.CredentialRequest
+	(*UserKey)(nil),                           // 81: shoal.v1.UserKey
+	(*CreateUserRequest)(nil),                 // 82: shoal.v1.CreateUserRequest
+	(*CreateUserResponse)(nil),                // 83: shoal.v1.CreateUserResponse
+	(*UpdateUserRequest)(nil),                 // 84: shoal.v1.UpdateUserRequest
+	(*UpdateUserResponse)(nil),                // 85: shoal.v1.UpdateUserResponse
+	(*ListUsersRequest)(nil),                  // 86: shoal.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),                 // 87: shoal.v1.ListUsersResponse
+	(*RemoveUserRequest)(nil),                 // 88: shoal.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),                // 89: shoal.v1.RemoveUserResponse
+	(*AcceptInvitationRequest)(nil),           // 90: shoal.v1.AcceptInvitationRequest
+	(*RenewLoginRequest)(nil),                 // 91: shoal.v1.RenewLoginRequest
+	(*Login)(nil),                             // 92: shoal.v1.Login
+	(*ShowLoginRequest)(nil),                  // 93: shoal.v1.ShowLoginRequest
+	(*ShowLoginResponse)(nil),                 // 94: shoal.v1.ShowLoginResponse
+	(*ShowPageTokenRequest)(nil),              // 95: shoal.v1.ShowPageTokenRequest
+	(*ShowPageTokenResponse)(nil),             // 96: shoal.v1.ShowPageTokenResponse
+	(*CheckPageTokenRequest)(nil),             // 97: shoal.v1.CheckPageTokenRequest
+	(*CheckPageTokenResponse)(nil),            // 98: shoal.v1.CheckPageTokenResponse
+	(*Actor)(nil),                             // 99: shoal.v1.Actor
+	(*AuditEntry)(nil),                        // 100: shoal.v1.AuditEntry
+	(*ListAuditRequest)(nil),                  // 101: shoal.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),                 // 102: shoal.v1.ListAuditResponse
+	(*RecordAuditRequest)(nil),                // 103: shoal.v1.RecordAuditRequest
+	(*RecordAuditResponse)(nil),               // 104: shoal.v1.RecordAuditResponse
+	(*AuthorizeRequest)(nil),                  // 105: shoal.v1.AuthorizeRequest
+	(*AuthorizeResponse)(nil),                 // 106: shoal.v1.AuthorizeResponse
+	(*ImageRights)(nil),                       // 107: shoal.v1.ImageRights
+	(*ReadViewRequest)(nil),                   // 108: shoal.v1.ReadViewRequest
+	(*ReadViewResponse)(nil),                  // 109: shoal.v1.ReadViewResponse
+	(*CreateNetworkRequest)(nil),              // 110: shoal.v1.CreateNetworkRequest
+	(*CreateNetworkResponse)(nil),             // 111: shoal.v1.CreateNetworkResponse
+	(*ListNetworksRequest)(nil),               // 112: shoal.v1.ListNetworksRequest
+	(*ListNetworksResponse)(nil),              // 113: shoal.v1.ListNetworksResponse
+	(*RemoveNetworkRequest)(nil),              // 114: shoal.v1.RemoveNetworkRequest
+	(*RemoveNetworkResponse)(nil),             // 115: shoal.v1.RemoveNetworkResponse
+	(*EncryptNetworkRequest)(nil),             // 116: shoal.v1.EncryptNetworkRequest
+	(*EncryptNetworkResponse)(nil),            // 117: shoal.v1.EncryptNetworkResponse
+	(*EncryptClusterRequest)(nil),             // 118: shoal.v1.EncryptClusterRequest
+	(*EncryptClusterResponse)(nil),            // 119: shoal.v1.EncryptClusterResponse
+	(*Address)(nil),                           // 120: shoal.v1.Address
+	(*AddressStatus)(nil),                     // 121: shoal.v1.AddressStatus
+	(*AddressState)(nil),                      // 122: shoal.v1.AddressState
+	(*CreateAddressRequest)(nil),              // 123: shoal.v1.CreateAddressRequest
+	(*CreateAddressResponse)(nil),             // 124: shoal.v1.CreateAddressResponse
+	(*UpdateAddressRequest)(nil),              // 125: shoal.v1.UpdateAddressRequest
+	(*UpdateAddressResponse)(nil),             // 126: shoal.v1.UpdateAddressResponse
+	(*MoveAddressRequest)(nil),                // 127: shoal.v1.MoveAddressRequest
+	(*MoveAddressResponse)(nil),               // 128: shoal.v1.MoveAddressResponse
+	(*ListAddressesRequest)(nil),              // 129: shoal.v1.ListAddressesRequest
+	(*ListAddressesResponse)(nil),             // 130: shoal.v1.ListAddressesResponse
+	(*RemoveAddressRequest)(nil),              // 131: shoal.v1.RemoveAddressRequest
+	(*RemoveAddressResponse)(nil),             // 132: shoal.v1.RemoveAddressResponse
+	(*ConnectNetworkRequest)(nil),             // 133: shoal.v1.ConnectNetworkRequest
+	(*ConnectNetworkResponse)(nil),            // 134: shoal.v1.ConnectNetworkResponse
+	(*DisconnectNetworkRequest)(nil),          // 135: shoal.v1.DisconnectNetworkRequest
+	(*DisconnectNetworkResponse)(nil),         // 136: shoal.v1.DisconnectNetworkResponse
+	(*WatchRequest)(nil),                      // 137: shoal.v1.WatchRequest
+	(*WatchResponse)(nil),                     // 138: shoal.v1.WatchResponse
+	(*EventsRequest)(nil),                     // 139: shoal.v1.EventsRequest
+	(*Event)(nil),                             // 140: shoal.v1.Event
+	(*CreateServiceRequest)(nil),              // 141: shoal.v1.CreateServiceRequest
+	(*CreateServiceResponse)(nil),             // 142: shoal.v1.CreateServiceResponse
+	(*UpdateServiceRequest)(nil),              // 143: shoal.v1.UpdateServiceRequest
+	(*UpdateServiceResponse)(nil),             // 144: shoal.v1.UpdateServiceResponse
+	(*ListServicesRequest)(nil),               // 145: shoal.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),              // 146: shoal.v1.ListServicesResponse
+	(*RemoveServiceRequest)(nil),              // 147: shoal.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),             // 148: shoal.v1.RemoveServiceResponse
+	(*CreateTaskRequest)(nil),                 // 149: shoal.v1.CreateTaskRequest
+	(*CreateTaskResponse)(nil),                // 150: shoal.v1.CreateTaskResponse
+	(*ListTasksRequest)(nil),                  // 151: shoal.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),                 // 152: shoal.v1.ListTasksResponse
+	(*StopTaskRequest)(nil),                   // 153: shoal.v1.StopTaskRequest
+	(*StopTaskResponse)(nil),                  // 154: shoal.v1.StopTaskResponse
+	(*StartTaskRequest)(nil),                  // 155: shoal.v1.StartTaskRequest
+	(*StartTaskResponse)(nil),                 // 156: shoal.v1.StartTaskResponse
+	(*RenameTaskRequest)(nil),                 // 157: shoal.v1.RenameTaskRequest
+	(*RenameTaskResponse)(nil),                // 158: shoal.v1.RenameTaskResponse
+	(*UpdateTaskRequest)(nil),                 // 159: shoal.v1.UpdateTaskRequest
+	(*ListAttachableRequest)(nil),             // 160: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),            // 161: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),               // 162: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),              // 163: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),             // 164: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),            // 165: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),               // 166: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),              // 167: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                          // 168: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),                // 169: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),                  // 170: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),                 // 171: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),                 // 172: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),                // 173: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),                 // 174: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),                // 175: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),                   // 176: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),                  // 177: shoal.v1.JoinNodeResponse
+	(*AdoptRequest)(nil),                      // 178: shoal.v1.AdoptRequest
+	(*AdoptResponse)(nil),                     // 179: shoal.v1.AdoptResponse
+	(*Certificate)(nil),                       // 180: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),           // 181: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),          // 182: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                              // 183: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),                  // 184: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),                 // 185: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),                  // 186: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),                 // 187: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),                // 188: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),               // 189: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),                     // 190: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),                    // 191: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),                  // 192: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),                 // 193: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),                   // 194: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),                  // 195: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),               // 196: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),              // 197: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),                 // 198: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),                // 199: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),                 // 200: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),                // 201: shoal.v1.UpdateBlobResponse
+	(*ReplaceBlobRequest)(nil),                // 202: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),               // 203: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),                  // 204: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),                 // 205: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),                 // 206: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),                // 207: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),                  // 208: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),                 // 209: shoal.v1.TaskBlobsResponse
+	(*RenewLeasesRequest)(nil),                // 210: shoal.v1.RenewLeasesRequest
+	(*RenewLeasesResponse)(nil),               // 211: shoal.v1.RenewLeasesResponse
+	(*Change)(nil),                            // 212: shoal.v1.Change
+	(*CheckChangesRequest)(nil),               // 213: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),              // 214: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),                // 215: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),               // 216: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                             // 217: shoal.v1.Trust
+	(*GossipKey)(nil),                         // 218: shoal.v1.GossipKey
+	(*ReportRequest)(nil),                     // 219: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                         // 220: shoal.v1.HeldImage
+	(*ReportResponse)(nil),                    // 221: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),             // 222: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),            // 223: shoal.v1.CheckEndpointsResponse
+	(*ImageNeed)(nil),                         // 224: shoal.v1.ImageNeed
+	(*CheckImagesRequest)(nil),                // 225: shoal.v1.CheckImagesRequest
+	(*CheckImagesResponse)(nil),               // 226: shoal.v1.CheckImagesResponse
+	(*ListImageNeedsRequest)(nil),             // 227: shoal.v1.ListImageNeedsRequest
+	(*ListImageNeedsResponse)(nil),            // 228: shoal.v1.ListImageNeedsResponse
+	(*FindImageRequest)(nil),                  // 229: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 230: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 231: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 232: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),                     // 233: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 234: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 235: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 236: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 237: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 238: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 239: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 240: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 241: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 242: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 243: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 244: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 245: shoal.v1.FlowsResponse
+	(*Flow)(nil),                              // 246: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 247: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 248: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 249: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 250: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 251: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 252: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 253: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 254: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 255: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 256: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 257: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 258: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 259: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 260: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 261: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 262: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 263: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 264: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 265: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 266: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 267: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 268: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 269: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 270: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 271: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 272: shoal.v1.LogsResponse
+	(*CopySource)(nil),                        // 273: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 274: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 275: shoal.v1.CopyResponse
+	(*ForwardRequest)(nil),                    // 276: shoal.v1.ForwardRequest
+	(*ForwardResponse)(nil),                   // 277: shoal.v1.ForwardResponse
+	(*KillRequest)(nil),                       // 278: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 279: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 280: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 281: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 282: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 283: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 284: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 285: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 286: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 287: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 288: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 289: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 290: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 291: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 292: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 293: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 294: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 295: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 296: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 297: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 298: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 299: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 300: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 301: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 302: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 303: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 304: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 305: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 306: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 307: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 308: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 309: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 310: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 311: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),                 // 312: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 313: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 314: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 315: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 316: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 317: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 318: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 319: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 320: shoal.v1.Volume
+	(*VolumeListRequest)(nil),                 // 321: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 322: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 323: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 324: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 325: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 326: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 327: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 328: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 329: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 330: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 331: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 332: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),            // 333: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 334: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 335: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 336: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 337: shoal.v1.InfoResponse
+	(*Machine)(nil),                           // 338: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 339: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 340: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 341: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 342: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 343: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 344: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 345: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 346: shoal.v1.DoctorResponse
+	(*MeshNode)(nil),                          // 347: shoal.v1.MeshNode
+	(*Way)(nil),                               // 348: shoal.v1.Way
+	(*EnableMeshRequest)(nil),                 // 349: shoal.v1.EnableMeshRequest
+	(*EnableMeshResponse)(nil),                // 350: shoal.v1.EnableMeshResponse
+	nil,                                       // 351: shoal.v1.Network.LabelsEntry
+	nil,                                       // 352: shoal.v1.Network.OptionsEntry
+	nil,                                       // 353: shoal.v1.Network.ReservedEntry
+	nil,                                       // 354: shoal.v1.Network.IpamOptionsEntry
+	nil,                                       // 355: shoal.v1.Network.ConfigsEntry
+	nil,                                       // 356: shoal.v1.Network.ParentsEntry
+	nil,                                       // 357: shoal.v1.NetworkConfig.ReservedEntry
+	nil,                                       // 358: shoal.v1.NetworkConfig.OptionsEntry
+	(*LANReport_Device)(nil),                  // 359: shoal.v1.LANReport.Device
+	(*LANReport_Taken)(nil),                   // 360: shoal.v1.LANReport.Taken
+	nil,                                       // 361: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 362: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 363: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 364: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 365: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 366: shoal.v1.ServiceSpec.LabelsEntry
+	(*Outside_Server)(nil),                    // 367: shoal.v1.Outside.Server
+	(*Outside_StandIn)(nil),                   // 368: shoal.v1.Outside.StandIn
+	(*Outside_FailedLookup)(nil),              // 369: shoal.v1.Outside.FailedLookup
+	(*ProxyCertificatesResponse_Host)(nil),    // 370: shoal.v1.ProxyCertificatesResponse.Host
+	nil,                                       // 371: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	(*ProxyChallengesResponse_Challenge)(nil), // 372: shoal.v1.ProxyChallengesResponse.Challenge
+	(*NameScope_Private)(nil),                 // 373: shoal.v1.NameScope.Private
+	nil,                                       // 374: shoal.v1.Cause.ArgsEntry
+	nil,                                       // 375: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                       // 376: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                       // 377: shoal.v1.AskedNetwork.OptionsEntry
+	nil,                                       // 378: shoal.v1.User.QuotaEntry
+	nil,                                       // 379: shoal.v1.User.UsedEntry
+	nil,                                       // 380: shoal.v1.UpdateUserRequest.SetQuotaEntry
+	nil,                                       // 381: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                       // 382: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                       // 383: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                       // 384: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	nil,                                       // 385: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),            // 386: shoal.v1.AddressStatus.Obstacle
+	nil,                                       // 387: shoal.v1.Event.AttributesEntry
+	nil,                                       // 388: shoal.v1.Attached.LabelsEntry
+	nil,                                       // 389: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	nil,                                       // 390: shoal.v1.JoinNodeResponse.SubnetsEntry
+	(*ShowCAResponse_Root)(nil),               // 391: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 392: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil),       // 393: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Hosts)(nil),         // 394: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 395: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 396: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 397: shoal.v1.ReportRequest.EncryptingWaitsEntry
+	nil,                                       // 398: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 399: shoal.v1.ReportRequest.CanaryCountsEntry
+	nil,                                       // 400: shoal.v1.ReportRequest.MissedBackendsEntry
+	(*ReportRequest_Fault)(nil),               // 401: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil),       // 402: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 403: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 404: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 405: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 406: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 407: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 408: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 409: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 410: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),                // 411: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 412: shoal.v1.LocalTask.Check
+	nil,                                       // 413: shoal.v1.LocalTask.LogOptionsEntry
+	(*StatsResponse_Task)(nil),                // 414: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 415: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 416: shoal.v1.StatsResponse.Machine
+	nil,                                       // 417: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 418: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 419: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 420: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 421: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 422: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 423: shoal.v1.ChangesResponse.Change
+	nil,                                       // 424: shoal.v1.Image.LabelsEntry
+	nil,                                       // 425: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 426: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 427: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 428: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 429: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),              // 430: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 431: shoal.v1.DoctorResponse.Object
+	(*EnableMeshResponse_Outside)(nil),        // 432: shoal.v1.EnableMeshResponse.Outside
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	343, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	344, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	345, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
-	346, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
-	347, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
-	348, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
-	349, // 6: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
-	350, // 7: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
-	102, // 8: shoal.v1.ConfigureNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
-	351, // 9: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
-	352, // 10: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
-	9,   // 11: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	353, // 12: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
-	19,  // 13: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
-	17,  // 14: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
-	16,  // 15: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
-	14,  // 16: shoal.v1.TaskSpec.secrets:type_name -> shoal.v1.BlobRef
-	14,  // 17: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
-	13,  // 18: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
-	11,  // 19: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	354, // 20: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
-	18,  // 21: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	355, // 22: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	356, // 23: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	357, // 24: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	358, // 25: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
-	10,  // 26: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
-	12,  // 27: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
-	20,  // 28: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
-	24,  // 29: shoal.v1.ServiceSpec.routes:type_name -> shoal.v1.Route
-	44,  // 30: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
-	44,  // 31: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
-	43,  // 32: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
-	359, // 33: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
-	361, // 34: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
-	24,  // 35: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
-	28,  // 36: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
-	27,  // 37: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
-	25,  // 38: shoal.v1.ShowProxyResponse.proxy:type_name -> shoal.v1.Proxy
-	26,  // 39: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
-	25,  // 40: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
-	26,  // 41: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	362, // 42: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	364, // 43: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
-	21,  // 44: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
-	46,  // 45: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
-	46,  // 46: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
-	52,  // 47: shoal.v1.UpdateStatus.cause:type_name -> shoal.v1.Cause
-	21,  // 48: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
-	49,  // 49: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
-	20,  // 50: shoal.v1.Service.ports:type_name -> shoal.v1.Port
-	54,  // 51: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
-	21,  // 52: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
-	48,  // 53: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
-	45,  // 54: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
-	51,  // 55: shoal.v1.Service.names:type_name -> shoal.v1.NameScope
-	23,  // 56: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
-	22,  // 57: shoal.v1.Service.outside:type_name -> shoal.v1.Outside
-	365, // 58: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
-	366, // 59: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
-	52,  // 60: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
-	52,  // 61: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
-	12,  // 62: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
-	55,  // 63: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
-	56,  // 64: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
-	20,  // 65: shoal.v1.Task.ports:type_name -> shoal.v1.Port
-	54,  // 66: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
-	57,  // 67: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
-	53,  // 68: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	52,  // 69: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
-	367, // 70: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	368, // 71: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
-	6,   // 72: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	53,  // 73: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
-	59,  // 74: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
-	339, // 75: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
-	340, // 76: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
-	61,  // 77: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
-	62,  // 78: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
-	62,  // 79: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
-	145, // 80: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
-	147, // 81: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
-	73,  // 82: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	369, // 83: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
-	370, // 84: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
-	71,  // 85: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
-	72,  // 86: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	71,  // 87: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
-	84,  // 88: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
-	71,  // 89: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
-	72,  // 90: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	371, // 91: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
-	71,  // 92: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
-	84,  // 93: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
-	71,  // 94: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
-	71,  // 95: shoal.v1.Login.user:type_name -> shoal.v1.User
-	172, // 96: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
-	71,  // 97: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
-	71,  // 98: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
-	92,  // 99: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
-	92,  // 100: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
-	91,  // 101: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
-	99,  // 102: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
-	137, // 103: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
-	143, // 104: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
-	104, // 105: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
-	162, // 106: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	50,  // 107: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
-	58,  // 108: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 109: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
-	60,  // 110: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	372, // 111: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	373, // 112: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	374, // 113: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	375, // 114: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	1,   // 115: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
-	1,   // 116: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	1,   // 117: shoal.v1.EncryptNetworkResponse.network:type_name -> shoal.v1.Network
-	376, // 118: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
-	113, // 119: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	377, // 120: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
-	112, // 121: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
-	112, // 122: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
-	112, // 123: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
-	112, // 124: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
-	112, // 125: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
-	112, // 126: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
-	58,  // 127: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	50,  // 128: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	58,  // 129: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	50,  // 130: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	226, // 131: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
-	121, // 132: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
-	162, // 133: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	50,  // 134: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	58,  // 135: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	227, // 136: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
-	122, // 137: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
-	163, // 138: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	378, // 139: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	52,  // 140: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
-	21,  // 141: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	50,  // 142: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	21,  // 143: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	47,  // 144: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
-	50,  // 145: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	50,  // 146: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	12,  // 147: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	10,  // 148: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	20,  // 149: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	58,  // 150: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	58,  // 151: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	57,  // 152: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	57,  // 153: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	58,  // 154: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	58,  // 155: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	16,  // 156: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	160, // 157: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 158: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	11,  // 159: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	58,  // 160: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	141, // 161: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	125, // 162: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	127, // 163: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	149, // 164: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	151, // 165: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	58,  // 166: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	379, // 167: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	10,  // 168: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	58,  // 169: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	60,  // 170: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	380, // 171: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	60,  // 172: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	60,  // 173: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	61,  // 174: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	60,  // 175: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	60,  // 176: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	172, // 177: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	209, // 178: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	175, // 179: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	60,  // 180: shoal.v1.JoinNodeResponse.relays:type_name -> shoal.v1.NodeInfo
-	381, // 181: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
-	1,   // 182: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
-	58,  // 183: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
-	58,  // 184: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
-	172, // 185: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	175, // 186: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	60,  // 187: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	382, // 188: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	382, // 189: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	15,  // 190: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 191: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	383, // 192: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	15,  // 193: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 194: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 195: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 196: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	15,  // 197: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	102, // 198: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	15,  // 199: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	15,  // 200: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	21,  // 201: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	21,  // 202: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	47,  // 203: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	204, // 204: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	384, // 205: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	58,  // 206: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 207: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	50,  // 208: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	60,  // 209: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	61,  // 210: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	25,  // 211: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	209, // 212: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	385, // 213: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	112, // 214: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	210, // 215: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	9,   // 216: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	386, // 217: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	392, // 218: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	387, // 219: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	6,   // 220: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	388, // 221: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
-	212, // 222: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	389, // 223: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	390, // 224: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	5,   // 225: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
-	114, // 226: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	391, // 227: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
-	392, // 228: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	339, // 229: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
-	340, // 230: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
-	393, // 231: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	216, // 232: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	216, // 233: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	223, // 234: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	224, // 235: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	225, // 236: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	395, // 237: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	394, // 238: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	224, // 239: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	223, // 240: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	396, // 241: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	224, // 242: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	398, // 243: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	397, // 244: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	223, // 245: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	398, // 246: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
-	399, // 247: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	400, // 248: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	238, // 249: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	242, // 250: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	53,  // 251: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	402, // 252: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	242, // 253: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	52,  // 254: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	58,  // 255: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	248, // 256: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 257: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	58,  // 258: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	403, // 259: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	52,  // 260: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	132, // 261: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	404, // 262: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	405, // 263: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	406, // 264: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	409, // 265: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	410, // 266: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	411, // 267: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	412, // 268: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	265, // 269: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	52,  // 270: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	16,  // 271: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	413, // 272: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	56,  // 273: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	414, // 274: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	288, // 275: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	293, // 276: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	52,  // 277: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	293, // 278: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	288, // 279: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	415, // 280: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	416, // 281: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	312, // 282: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	223, // 283: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	417, // 284: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	418, // 285: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	312, // 286: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	419, // 287: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	60,  // 288: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	330, // 289: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	60,  // 290: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
-	60,  // 291: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	60,  // 292: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	60,  // 293: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	420, // 294: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	421, // 295: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	422, // 296: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
-	2,   // 297: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
-	360, // 298: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
-	363, // 299: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	56,  // 300: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	53,  // 301: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	46,  // 302: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	52,  // 303: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	401, // 304: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	407, // 305: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	408, // 306: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	265, // 307: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 308: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	52,  // 309: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	102, // 310: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	104, // 311: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	106, // 312: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	108, // 313: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
-	125, // 314: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	127, // 315: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	115, // 316: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	117, // 317: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	119, // 318: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	121, // 319: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	123, // 320: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	133, // 321: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	135, // 322: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	137, // 323: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	139, // 324: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	141, // 325: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	143, // 326: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	145, // 327: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	147, // 328: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	149, // 329: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	151, // 330: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	190, // 331: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	192, // 332: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	194, // 333: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	196, // 334: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	198, // 335: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	200, // 336: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	202, // 337: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	226, // 338: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	228, // 339: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	29,  // 340: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	31,  // 341: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	33,  // 342: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	35,  // 343: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	37,  // 344: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	39,  // 345: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	41,  // 346: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	205, // 347: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	162, // 348: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	164, // 349: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	166, // 350: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	131, // 351: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	129, // 352: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	63,  // 353: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	67,  // 354: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	341, // 355: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
-	178, // 356: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	180, // 357: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	182, // 358: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	186, // 359: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	7,   // 360: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	110, // 361: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
-	65,  // 362: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	184, // 363: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	286, // 364: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	74,  // 365: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	76,  // 366: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	78,  // 367: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	80,  // 368: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	82,  // 369: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	83,  // 370: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	85,  // 371: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	87,  // 372: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	93,  // 373: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	89,  // 374: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	95,  // 375: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	97,  // 376: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	100, // 377: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	173, // 378: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	176, // 379: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	168, // 380: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	170, // 381: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	188, // 382: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	207, // 383: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	211, // 384: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	214, // 385: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	221, // 386: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	217, // 387: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	219, // 388: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	230, // 389: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	152, // 390: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	154, // 391: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	156, // 392: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	3,   // 393: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
-	158, // 394: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	69,  // 395: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	289, // 396: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	291, // 397: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	294, // 398: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	296, // 399: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	298, // 400: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	299, // 401: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	301, // 402: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	303, // 403: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	305, // 404: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	307, // 405: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	309, // 406: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	310, // 407: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	251, // 408: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	253, // 409: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	313, // 410: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	315, // 411: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	317, // 412: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	319, // 413: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	321, // 414: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	323, // 415: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	259, // 416: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	260, // 417: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	266, // 418: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	268, // 419: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	263, // 420: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	284, // 421: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	270, // 422: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	272, // 423: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	274, // 424: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	276, // 425: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	278, // 426: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	280, // 427: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	282, // 428: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	244, // 429: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	246, // 430: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	131, // 431: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	249, // 432: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	255, // 433: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	257, // 434: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	239, // 435: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	240, // 436: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	236, // 437: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	232, // 438: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	234, // 439: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	337, // 440: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	328, // 441: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	331, // 442: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	333, // 443: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	335, // 444: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	337, // 445: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	326, // 446: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	325, // 447: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	103, // 448: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	105, // 449: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	107, // 450: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	109, // 451: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
-	126, // 452: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	128, // 453: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	116, // 454: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	118, // 455: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	120, // 456: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	122, // 457: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	124, // 458: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	134, // 459: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	136, // 460: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	138, // 461: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	140, // 462: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	142, // 463: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	144, // 464: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	146, // 465: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	148, // 466: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	150, // 467: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	161, // 468: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	191, // 469: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	193, // 470: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	195, // 471: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	197, // 472: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	199, // 473: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	201, // 474: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	203, // 475: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	227, // 476: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	229, // 477: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	30,  // 478: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	32,  // 479: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	34,  // 480: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	36,  // 481: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	38,  // 482: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	40,  // 483: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	42,  // 484: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	206, // 485: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	163, // 486: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	165, // 487: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	167, // 488: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	132, // 489: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	130, // 490: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	64,  // 491: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	68,  // 492: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	342, // 493: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
-	179, // 494: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	181, // 495: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	183, // 496: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	187, // 497: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	8,   // 498: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	111, // 499: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
-	66,  // 500: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	185, // 501: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	287, // 502: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	75,  // 503: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	77,  // 504: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	79,  // 505: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	81,  // 506: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	84,  // 507: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	84,  // 508: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	86,  // 509: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	88,  // 510: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	94,  // 511: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	90,  // 512: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	96,  // 513: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	98,  // 514: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	101, // 515: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	174, // 516: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	177, // 517: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	169, // 518: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	171, // 519: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	189, // 520: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	208, // 521: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	213, // 522: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	215, // 523: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	222, // 524: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	218, // 525: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	220, // 526: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	231, // 527: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	153, // 528: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	155, // 529: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	157, // 530: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	4,   // 531: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
-	159, // 532: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	70,  // 533: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	290, // 534: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	292, // 535: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	295, // 536: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	297, // 537: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	300, // 538: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	300, // 539: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	302, // 540: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	304, // 541: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	306, // 542: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	308, // 543: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	292, // 544: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	311, // 545: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	252, // 546: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	254, // 547: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	314, // 548: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	316, // 549: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	318, // 550: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	320, // 551: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	322, // 552: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	324, // 553: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	262, // 554: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	261, // 555: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	267, // 556: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	269, // 557: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	264, // 558: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	285, // 559: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	271, // 560: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	273, // 561: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	275, // 562: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	277, // 563: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	279, // 564: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	281, // 565: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	283, // 566: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	245, // 567: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	247, // 568: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	132, // 569: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	250, // 570: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	256, // 571: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	258, // 572: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	243, // 573: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	241, // 574: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	237, // 575: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	233, // 576: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	235, // 577: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	338, // 578: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	329, // 579: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	332, // 580: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	334, // 581: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	336, // 582: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	338, // 583: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	327, // 584: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	332, // 585: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	448, // [448:586] is the sub-list for method output_type
-	310, // [310:448] is the sub-list for method input_type
-	310, // [310:310] is the sub-list for extension type_name
-	310, // [310:310] is the sub-list for extension extendee
-	0,   // [0:310] is the sub-list for field type_name
+	351, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	352, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	353, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	354, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
+	355, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
+	356, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
+	75,  // 6: shoal.v1.Network.asked:type_name -> shoal.v1.AskedNetwork
+	357, // 7: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
+	358, // 8: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
+	110, // 9: shoal.v1.ConfigureNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
+	359, // 10: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
+	360, // 11: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
+	9,   // 12: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
+	361, // 13: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	19,  // 14: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
+	17,  // 15: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
+	16,  // 16: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
+	14,  // 17: shoal.v1.TaskSpec.secrets:type_name -> shoal.v1.BlobRef
+	14,  // 18: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
+	13,  // 19: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
+	11,  // 20: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
+	362, // 21: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	18,  // 22: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
+	363, // 23: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	364, // 24: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	365, // 25: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	366, // 26: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	10,  // 27: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
+	12,  // 28: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
+	20,  // 29: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
+	24,  // 30: shoal.v1.ServiceSpec.routes:type_name -> shoal.v1.Route
+	44,  // 31: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
+	44,  // 32: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
+	43,  // 33: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
+	367, // 34: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
+	369, // 35: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
+	24,  // 36: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
+	28,  // 37: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
+	27,  // 38: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
+	25,  // 39: shoal.v1.ShowProxyResponse.proxy:type_name -> shoal.v1.Proxy
+	26,  // 40: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
+	25,  // 41: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
+	26,  // 42: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
+	370, // 43: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	372, // 44: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	21,  // 45: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
+	46,  // 46: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
+	46,  // 47: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
+	52,  // 48: shoal.v1.UpdateStatus.cause:type_name -> shoal.v1.Cause
+	21,  // 49: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
+	49,  // 50: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
+	20,  // 51: shoal.v1.Service.ports:type_name -> shoal.v1.Port
+	54,  // 52: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
+	21,  // 53: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
+	48,  // 54: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
+	45,  // 55: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
+	51,  // 56: shoal.v1.Service.names:type_name -> shoal.v1.NameScope
+	23,  // 57: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
+	22,  // 58: shoal.v1.Service.outside:type_name -> shoal.v1.Outside
+	373, // 59: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
+	374, // 60: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	52,  // 61: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
+	52,  // 62: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
+	12,  // 63: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
+	55,  // 64: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
+	56,  // 65: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
+	20,  // 66: shoal.v1.Task.ports:type_name -> shoal.v1.Port
+	54,  // 67: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
+	57,  // 68: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
+	53,  // 69: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
+	52,  // 70: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
+	375, // 71: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	376, // 72: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	6,   // 73: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	53,  // 74: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
+	59,  // 75: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
+	347, // 76: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
+	348, // 77: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
+	61,  // 78: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
+	62,  // 79: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
+	76,  // 80: shoal.v1.ShowClusterResponse.remote_change:type_name -> shoal.v1.RemoteChange
+	62,  // 81: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
+	153, // 82: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	155, // 83: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	149, // 84: shoal.v1.ChangeOwnTaskRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	157, // 85: shoal.v1.ChangeOwnTaskRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	159, // 86: shoal.v1.ChangeOwnTaskRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	133, // 87: shoal.v1.ChangeOwnTaskRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	135, // 88: shoal.v1.ChangeOwnTaskRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	58,  // 89: shoal.v1.ChangeOwnTaskResponse.task:type_name -> shoal.v1.Task
+	110, // 90: shoal.v1.ChangeOwnNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
+	1,   // 91: shoal.v1.ChangeOwnNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 92: shoal.v1.ListOwnNetworksResponse.networks:type_name -> shoal.v1.Network
+	377, // 93: shoal.v1.AskedNetwork.options:type_name -> shoal.v1.AskedNetwork.OptionsEntry
+	76,  // 94: shoal.v1.NoteRemoteChangeRequest.change:type_name -> shoal.v1.RemoteChange
+	81,  // 95: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
+	378, // 96: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
+	379, // 97: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
+	79,  // 98: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
+	80,  // 99: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	79,  // 100: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
+	92,  // 101: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
+	79,  // 102: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
+	80,  // 103: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	380, // 104: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
+	79,  // 105: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
+	92,  // 106: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
+	79,  // 107: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
+	79,  // 108: shoal.v1.Login.user:type_name -> shoal.v1.User
+	180, // 109: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
+	79,  // 110: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
+	79,  // 111: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
+	100, // 112: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
+	100, // 113: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
+	99,  // 114: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
+	107, // 115: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
+	145, // 116: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
+	151, // 117: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
+	112, // 118: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
+	170, // 119: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	50,  // 120: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
+	58,  // 121: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 122: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
+	60,  // 123: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
+	381, // 124: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	382, // 125: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	383, // 126: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	384, // 127: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	75,  // 128: shoal.v1.CreateNetworkRequest.asked:type_name -> shoal.v1.AskedNetwork
+	1,   // 129: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 130: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
+	1,   // 131: shoal.v1.EncryptNetworkResponse.network:type_name -> shoal.v1.Network
+	385, // 132: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	121, // 133: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
+	386, // 134: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	120, // 135: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
+	120, // 136: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
+	120, // 137: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
+	120, // 138: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
+	120, // 139: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
+	120, // 140: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
+	58,  // 141: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	50,  // 142: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	58,  // 143: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	50,  // 144: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	234, // 145: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	129, // 146: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
+	170, // 147: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	50,  // 148: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	58,  // 149: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	235, // 150: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	130, // 151: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
+	171, // 152: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
+	387, // 153: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	52,  // 154: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
+	21,  // 155: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	50,  // 156: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	21,  // 157: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	47,  // 158: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
+	50,  // 159: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	50,  // 160: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	12,  // 161: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	10,  // 162: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	20,  // 163: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	58,  // 164: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	58,  // 165: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	57,  // 166: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	57,  // 167: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	58,  // 168: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	58,  // 169: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	16,  // 170: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	168, // 171: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 172: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	11,  // 173: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	58,  // 174: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	149, // 175: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	133, // 176: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	135, // 177: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	157, // 178: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	159, // 179: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	58,  // 180: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	388, // 181: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	10,  // 182: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	58,  // 183: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	60,  // 184: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	389, // 185: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	60,  // 186: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	60,  // 187: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	61,  // 188: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	60,  // 189: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	60,  // 190: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	180, // 191: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	217, // 192: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	183, // 193: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	60,  // 194: shoal.v1.JoinNodeResponse.relays:type_name -> shoal.v1.NodeInfo
+	390, // 195: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
+	1,   // 196: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
+	58,  // 197: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
+	58,  // 198: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
+	180, // 199: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	183, // 200: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	60,  // 201: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	391, // 202: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	391, // 203: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	15,  // 204: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 205: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	392, // 206: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	15,  // 207: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 208: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 209: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 210: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	15,  // 211: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	110, // 212: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	15,  // 213: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	15,  // 214: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	21,  // 215: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	21,  // 216: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	47,  // 217: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
+	212, // 218: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	393, // 219: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	58,  // 220: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 221: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	50,  // 222: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	60,  // 223: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	61,  // 224: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	25,  // 225: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	217, // 226: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	394, // 227: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	120, // 228: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	218, // 229: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	9,   // 230: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	395, // 231: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	401, // 232: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	396, // 233: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	6,   // 234: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	397, // 235: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
+	220, // 236: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	398, // 237: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	399, // 238: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	5,   // 239: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
+	122, // 240: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	400, // 241: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
+	401, // 242: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	347, // 243: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
+	348, // 244: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
+	402, // 245: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	224, // 246: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	224, // 247: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	231, // 248: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	232, // 249: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	233, // 250: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	404, // 251: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	403, // 252: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	232, // 253: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	231, // 254: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	405, // 255: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	232, // 256: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	407, // 257: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	406, // 258: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	231, // 259: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	407, // 260: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
+	408, // 261: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	409, // 262: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	246, // 263: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	250, // 264: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	53,  // 265: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	411, // 266: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	250, // 267: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	52,  // 268: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	58,  // 269: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	256, // 270: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 271: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	58,  // 272: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	412, // 273: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	52,  // 274: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	413, // 275: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
+	140, // 276: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	414, // 277: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	415, // 278: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	416, // 279: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	419, // 280: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	420, // 281: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	421, // 282: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	422, // 283: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	273, // 284: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	52,  // 285: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	16,  // 286: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	423, // 287: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	56,  // 288: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	424, // 289: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	296, // 290: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	301, // 291: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	52,  // 292: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	301, // 293: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	296, // 294: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	425, // 295: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	426, // 296: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	320, // 297: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	231, // 298: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	427, // 299: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	428, // 300: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	320, // 301: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	429, // 302: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	60,  // 303: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	338, // 304: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	60,  // 305: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	60,  // 306: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	60,  // 307: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	60,  // 308: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	430, // 309: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	431, // 310: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	432, // 311: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
+	2,   // 312: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
+	368, // 313: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
+	371, // 314: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	56,  // 315: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	53,  // 316: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	46,  // 317: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	52,  // 318: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	410, // 319: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	417, // 320: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	418, // 321: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	273, // 322: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 323: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	52,  // 324: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	110, // 325: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	112, // 326: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	114, // 327: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	116, // 328: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
+	133, // 329: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	135, // 330: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	123, // 331: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	125, // 332: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	127, // 333: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	129, // 334: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	131, // 335: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	141, // 336: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	143, // 337: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	145, // 338: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	147, // 339: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	149, // 340: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	151, // 341: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	153, // 342: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	155, // 343: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	157, // 344: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	159, // 345: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	198, // 346: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	200, // 347: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	202, // 348: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	204, // 349: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	206, // 350: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	208, // 351: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	210, // 352: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	234, // 353: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	236, // 354: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	29,  // 355: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	31,  // 356: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	33,  // 357: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	35,  // 358: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	37,  // 359: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	39,  // 360: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	41,  // 361: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	213, // 362: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	170, // 363: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	172, // 364: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	174, // 365: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	139, // 366: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	137, // 367: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	63,  // 368: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	67,  // 369: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	349, // 370: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
+	186, // 371: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	188, // 372: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	190, // 373: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	194, // 374: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	7,   // 375: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	118, // 376: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
+	65,  // 377: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	192, // 378: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	294, // 379: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	82,  // 380: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	84,  // 381: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	86,  // 382: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	88,  // 383: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	90,  // 384: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	91,  // 385: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	93,  // 386: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	95,  // 387: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	101, // 388: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	97,  // 389: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	103, // 390: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	105, // 391: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	108, // 392: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	181, // 393: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	184, // 394: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	176, // 395: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	178, // 396: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	196, // 397: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	215, // 398: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	219, // 399: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	222, // 400: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	229, // 401: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	225, // 402: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	227, // 403: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	238, // 404: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	160, // 405: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	162, // 406: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	164, // 407: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	3,   // 408: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
+	166, // 409: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	69,  // 410: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	71,  // 411: shoal.v1.Control.ChangeOwnNetwork:input_type -> shoal.v1.ChangeOwnNetworkRequest
+	73,  // 412: shoal.v1.Control.ListOwnNetworks:input_type -> shoal.v1.ListOwnNetworksRequest
+	77,  // 413: shoal.v1.Control.NoteRemoteChange:input_type -> shoal.v1.NoteRemoteChangeRequest
+	297, // 414: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	299, // 415: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	302, // 416: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	304, // 417: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	306, // 418: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	307, // 419: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	309, // 420: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	311, // 421: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	313, // 422: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	315, // 423: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	317, // 424: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	318, // 425: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	259, // 426: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	261, // 427: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	321, // 428: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	323, // 429: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	325, // 430: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	327, // 431: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	329, // 432: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	331, // 433: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	267, // 434: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	268, // 435: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	274, // 436: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	276, // 437: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	271, // 438: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	292, // 439: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	278, // 440: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	280, // 441: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	282, // 442: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	284, // 443: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	286, // 444: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	288, // 445: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	290, // 446: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	252, // 447: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	254, // 448: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	139, // 449: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	257, // 450: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	263, // 451: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	265, // 452: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	247, // 453: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	248, // 454: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	244, // 455: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	240, // 456: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	242, // 457: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	345, // 458: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	336, // 459: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	339, // 460: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	341, // 461: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	343, // 462: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	345, // 463: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	334, // 464: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	333, // 465: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	111, // 466: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	113, // 467: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	115, // 468: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	117, // 469: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
+	134, // 470: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	136, // 471: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	124, // 472: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	126, // 473: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	128, // 474: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	130, // 475: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	132, // 476: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	142, // 477: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	144, // 478: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	146, // 479: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	148, // 480: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	150, // 481: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	152, // 482: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	154, // 483: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	156, // 484: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	158, // 485: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	169, // 486: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	199, // 487: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	201, // 488: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	203, // 489: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	205, // 490: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	207, // 491: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	209, // 492: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	211, // 493: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	235, // 494: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	237, // 495: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	30,  // 496: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	32,  // 497: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	34,  // 498: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	36,  // 499: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	38,  // 500: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	40,  // 501: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	42,  // 502: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	214, // 503: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	171, // 504: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	173, // 505: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	175, // 506: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	140, // 507: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	138, // 508: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	64,  // 509: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	68,  // 510: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	350, // 511: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
+	187, // 512: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	189, // 513: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	191, // 514: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	195, // 515: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	8,   // 516: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	119, // 517: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
+	66,  // 518: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	193, // 519: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	295, // 520: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	83,  // 521: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	85,  // 522: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	87,  // 523: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	89,  // 524: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	92,  // 525: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	92,  // 526: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	94,  // 527: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	96,  // 528: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	102, // 529: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	98,  // 530: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	104, // 531: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	106, // 532: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	109, // 533: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	182, // 534: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	185, // 535: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	177, // 536: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	179, // 537: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	197, // 538: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	216, // 539: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	221, // 540: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	223, // 541: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	230, // 542: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	226, // 543: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	228, // 544: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	239, // 545: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	161, // 546: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	163, // 547: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	165, // 548: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	4,   // 549: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
+	167, // 550: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	70,  // 551: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	72,  // 552: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
+	74,  // 553: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
+	78,  // 554: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
+	298, // 555: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	300, // 556: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	303, // 557: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	305, // 558: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	308, // 559: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	308, // 560: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	310, // 561: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	312, // 562: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	314, // 563: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	316, // 564: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	300, // 565: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	319, // 566: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	260, // 567: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	262, // 568: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	322, // 569: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	324, // 570: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	326, // 571: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	328, // 572: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	330, // 573: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	332, // 574: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	270, // 575: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	269, // 576: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	275, // 577: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	277, // 578: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	272, // 579: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	293, // 580: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	279, // 581: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	281, // 582: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	283, // 583: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	285, // 584: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	287, // 585: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	289, // 586: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	291, // 587: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	253, // 588: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	255, // 589: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	140, // 590: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	258, // 591: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	264, // 592: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	266, // 593: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	251, // 594: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	249, // 595: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	245, // 596: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	241, // 597: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	243, // 598: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	346, // 599: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	337, // 600: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	340, // 601: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	342, // 602: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	344, // 603: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	346, // 604: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	335, // 605: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	340, // 606: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	466, // [466:607] is the sub-list for method output_type
+	325, // [325:466] is the sub-list for method input_type
+	325, // [325:325] is the sub-list for extension type_name
+	325, // [325:325] is the sub-list for extension extendee
+	0,   // [0:325] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -29946,16 +30696,25 @@ func file_shoal_v1_shoal_proto_init() {
 	file_shoal_v1_shoal_proto_msgTypes[68].OneofWrappers = []any{
 		(*ChangeOwnTaskRequest_Stop)(nil),
 		(*ChangeOwnTaskRequest_Start)(nil),
+		(*ChangeOwnTaskRequest_Create)(nil),
+		(*ChangeOwnTaskRequest_Rename)(nil),
+		(*ChangeOwnTaskRequest_Update)(nil),
+		(*ChangeOwnTaskRequest_Connect)(nil),
+		(*ChangeOwnTaskRequest_Disconnect)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[99].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[70].OneofWrappers = []any{
+		(*ChangeOwnNetworkRequest_Create)(nil),
+		(*ChangeOwnNetworkRequest_Remove)(nil),
+	}
+	file_shoal_v1_shoal_proto_msgTypes[107].OneofWrappers = []any{
 		(*ReadViewRequest_Services)(nil),
 		(*ReadViewRequest_Tasks)(nil),
 		(*ReadViewRequest_Networks)(nil),
 		(*ReadViewRequest_Nodes)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[134].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[150].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[155].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[142].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[158].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[163].OneofWrappers = []any{
 		(*ChangeAttachedRequest_Create)(nil),
 		(*ChangeAttachedRequest_Connect)(nil),
 		(*ChangeAttachedRequest_Disconnect)(nil),
@@ -29963,39 +30722,39 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Update)(nil),
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[163].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[207].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[258].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[171].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[215].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[266].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[261].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[269].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[265].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[273].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[266].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[274].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[403].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[413].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   422,
+			NumMessages:   432,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -73,6 +74,9 @@ func adoption(st *state.State, r *shoalv1.AdoptRequest) (commands []state.Comman
 		}
 		return err
 	}
+	// What a worker brings keeps its names. One that the cluster has already then counts only on the worker.
+	engines := st.Level() >= levels.Engines
+	worker := engines && st.RoleOf(r.Node) != spec.RoleManager
 	own := map[string]bool{} // the networks by ID, and whether each has kept its subnets
 	for _, wire := range r.Networks {
 		n, err := api.ToNetwork(wire)
@@ -85,11 +89,15 @@ func adoption(st *state.State, r *shoalv1.AdoptRequest) (commands []state.Comman
 			return nil, leader.Invalid(fmt.Errorf("network %s is for the LAN, and can't come along: remove it with its containers, "+
 				"and create it again in the cluster", n.Name))
 		}
-		n.Driver = spec.DriverBridge
-		if own[n.ID] = try(state.Command{CreateNetwork: &state.CreateNetwork{Network: n}}) == nil; own[n.ID] {
+		_, free := st.Network(n.Name)
+		n.Driver, n.ByWorker = spec.DriverBridge, worker && !errors.Is(free, state.ErrNotFound)
+		c := &state.CreateNetwork{Network: n, Engine: r.Node}
+		if !engines {
+			c.Network.Asked, c.Engine = nil, ""
+		}
+		if own[n.ID] = try(state.Command{CreateNetwork: c}) == nil; own[n.ID] {
 			continue
 		}
-		c := &state.CreateNetwork{Network: n}
 		for _, p := range n.Subnets {
 			c.IPv6 = c.IPv6 || p.Addr().Is6()
 		}
@@ -106,7 +114,13 @@ func adoption(st *state.State, r *shoalv1.AdoptRequest) (commands []state.Comman
 		if other := c.Spec.NetworkOf; other != "" && !slices.ContainsFunc(r.Tasks, func(t *shoalv1.Task) bool { return t.Id == other }) {
 			return nil, leader.Invalid(fmt.Errorf("container %s: the container whose network it shares is gone", c.Name))
 		}
-		if err := try(state.Command{CreateTask: c}); err != nil {
+		_, free := st.Task(c.Name)
+		c.ByWorker = worker && !errors.Is(free, state.ErrNotFound)
+		if err = try(state.Command{CreateTask: c}); worker && errors.Is(err, state.ErrExists) { // a service has the name
+			c.ByWorker = true
+			err = try(state.Command{CreateTask: c})
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

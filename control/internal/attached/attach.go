@@ -15,6 +15,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/networks"
 	"github.com/shoalnet/shoal/control/internal/services"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
@@ -25,17 +26,18 @@ import (
 
 // Containers answers the calls of nodes about their own containers.
 type Containers struct {
-	h       *leader.Host
-	tasks   *services.Services
-	budgets leader.Budgets
+	h        *leader.Host
+	tasks    *services.Services
+	networks *networks.Networks
+	budgets  leader.Budgets
 
 	mu      sync.Mutex
 	offered map[netip.Prefix]netip.Addr // the last address, by subnet
 }
 
 // New returns Containers.
-func New(h *leader.Host, tasks *services.Services) *Containers {
-	return &Containers{h: h, tasks: tasks}
+func New(h *leader.Host, tasks *services.Services, nets *networks.Networks) *Containers {
+	return &Containers{h: h, tasks: tasks, networks: nets}
 }
 
 // Limits of what a node attaches, which all managers store.

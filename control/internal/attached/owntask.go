@@ -4,63 +4,164 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// ChangeOwnTask stops, starts or removes a task of the calling node. The caller may be a worker, which can end its
-// programs anyway. It gains nothing by a start: see mayStart.
+// Limits of the containers that a worker creates, which all managers store.
+const (
+	maxOwnTasks = 1000
+	maxOwnBytes = 16 << 20 // of their settings together
+)
+
+// ChangeOwnTask creates, changes or removes a task of the calling node. The caller may be a worker, which can run and end
+// any program on its machine anyway. It must gain nothing else.
 func (s *Containers) ChangeOwnTask(
 	ctx context.Context, req *connect.Request[shoalv1.ChangeOwnTaskRequest],
 ) (*connect.Response[shoalv1.ChangeOwnTaskResponse], error) {
-	node, stop, start := req.Msg.GetNode(), req.Msg.GetStop(), req.Msg.GetStart()
-	if stop == nil && start == nil {
+	r, resp := req.Msg, &shoalv1.ChangeOwnTaskResponse{}
+	if r.GetChange() == nil {
 		return nil, leader.Invalid(errors.New("the request has no change"))
 	}
-	if err := s.spendAttaching(ctx, node); err != nil {
+	if err := s.spendAttaching(ctx, r.GetNode()); err != nil {
 		return nil, err
 	}
-	id := stop.GetRef() + start.GetRef()
-	var refused error
-	err := s.h.Answer(func(st *state.State) error {
-		t, ok := st.TaskByID(id)
-		if !ok || t.Node != node {
-			return &state.NotFoundError{Kind: "task of this node", Ref: id}
-		}
-		if start != nil {
-			refused = mayStart(st, t)
-		}
-		return nil
-	})
+	if create := r.GetCreate(); create != nil {
+		t, err := s.createOwn(ctx, r.GetNode(), create)
+		resp.Task = t
+		return connect.NewResponse(resp), err
+	}
+	err := s.judge(r.GetNode(), func(o owner) error { return o.mayChange(r) })
 	switch {
 	case err != nil:
-	case refused != nil:
-		err = connect.NewError(connect.CodePermissionDenied, refused)
-	case start != nil:
-		_, err = s.tasks.StartTask(ctx, connect.NewRequest(start))
+	case r.GetStart() != nil:
+		_, err = s.tasks.StartTask(ctx, connect.NewRequest(r.GetStart()))
+	case r.GetStop() != nil:
+		_, err = s.tasks.StopTask(ctx, connect.NewRequest(r.GetStop()))
+	case r.GetRename() != nil:
+		_, err = s.tasks.RenameTask(ctx, connect.NewRequest(r.GetRename()))
+	case r.GetUpdate() != nil:
+		_, err = s.tasks.UpdateTask(ctx, connect.NewRequest(r.GetUpdate()))
+	case r.GetConnect() != nil:
+		_, err = s.networks.ConnectNetwork(ctx, connect.NewRequest(r.GetConnect()))
 	default:
-		_, err = s.tasks.StopTask(ctx, connect.NewRequest(stop))
+		_, err = s.networks.DisconnectNetwork(ctx, connect.NewRequest(r.GetDisconnect()))
 	}
-	return connect.NewResponse(&shoalv1.ChangeOwnTaskResponse{}), err
+	return connect.NewResponse(resp), err
+}
+
+func (s *Containers) createOwn(ctx context.Context, node string, r *shoalv1.CreateTaskRequest) (*shoalv1.Task, error) {
+	var c *state.CreateTask
+	if err := s.judge(node, func(o owner) (err error) { c, err = o.creation(r); return err }); err != nil {
+		return nil, err
+	}
+	res, err := s.h.Propose(ctx, state.Command{CreateTask: c})
+	if err := s.h.UnlessMade(err, func(st *state.State) bool {
+		t, made := st.TaskByID(c.ID)
+		res.Task = &t
+		return made && t.Node == node
+	}); err != nil {
+		return nil, err
+	}
+	return api.Task(*res.Task), nil
+}
+
+// creation returns the command for a container that needs nothing of the cluster but attachable networks.
+func (o owner) creation(r *shoalv1.CreateTaskRequest) (*state.CreateTask, error) {
+	ts, err := api.ToTaskSpec(r.GetSpec())
+	nets, netsErr := api.ToNetworkAttachments(r.GetNetworks())
+	ports, portsErr := api.ToPorts(r.GetPorts())
+	if err := errors.Join(err, netsErr, portsErr, ts.TakeAPILabel(nil)); err != nil {
+		return nil, leader.Invalid(err)
+	}
+	// A chosen ID could be another object's name, and IDs go before names.
+	c := &state.CreateTask{
+		ID: spec.DerivedID(o.node + "/" + r.GetId()), Name: r.GetName(), Node: o.node, Spec: ts, Networks: nets, Ports: ports,
+		Created: time.Now().UnixMilli(), Later: true, Docker: r.GetDocker(), ByWorker: o.worker,
+	}
+	if c.Name == "" {
+		c.Name = "task-" + c.ID[:6]
+	}
+	switch {
+	case ts.Image == "" || c.Docker == "" || r.GetId() == "" || ts.Owner.Foreign():
+		return nil, leader.Invalid(errors.New("a node creates only containers of Docker's API for itself"))
+	case len(ts.Secrets)+len(ts.Configs) > 0:
+		return nil, denied("a worker can't give a container secrets or configs: %s", o.onManager())
+	case ts.API != "":
+		return nil, denied("the label %s shows the whole cluster, so a worker can't give it to a container: %s", spec.LabelAPI, o.onManager())
+	}
+	if ts.NetworkOf != "" {
+		if _, err := o.task(ts.NetworkOf); err != nil {
+			return nil, err
+		}
+	}
+	for i, a := range nets {
+		if nets[i].Network, err = o.mayJoin(a.Network, c.ByWorker, append([]string{c.Name}, a.Aliases...)); err != nil {
+			return nil, err
+		}
+	}
+	return c, o.hasRoom(c.ID, proto.Size(r))
+}
+
+// hasRoom refuses a further container of some bytes beyond the limits.
+func (o owner) hasRoom(id string, bytes int) error {
+	count := 1
+	for _, t := range o.st.TasksOfNode(o.node) {
+		if t.ByWorker && t.ID != id {
+			count, bytes = count+1, bytes+proto.Size(api.Task(t))
+		}
+	}
+	if count > maxOwnTasks || bytes > maxOwnBytes {
+		return connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("a worker can have %d containers, with %d MiB of settings "+
+			"together: remove some", maxOwnTasks, maxOwnBytes>>20))
+	}
+	return nil
+}
+
+// mayChange checks a change of a task that exists. It puts a network's ID in the place of its name.
+func (o owner) mayChange(r *shoalv1.ChangeOwnTaskRequest) error {
+	t, err := o.task(api.OwnTaskOf(r))
+	switch {
+	case err != nil || r.GetStop() != nil:
+		return err
+	case r.GetStart() != nil:
+		return o.mayStart(t)
+	case t.Docker == "" || r.GetUpdate().GetAttached() != nil:
+		return denied("task %s wasn't created at Docker's socket, so a worker can't change it: run this on a manager", t.Name)
+	}
+	if c := r.GetConnect(); c != nil {
+		c.Network, err = o.mayJoin(c.GetNetwork(), t.ByWorker, append([]string{t.Name}, c.GetAliases()...))
+	}
+	if rename := r.GetRename(); rename != nil {
+		for _, a := range t.Attachments {
+			if n, gone := o.st.Network(a.Network); gone == nil && err == nil {
+				err = o.mayHaveNames(n, t.ByWorker, []string{rename.GetName()})
+			}
+		}
+	}
+	return err
 }
 
 // mayStart refuses a start that would give a worker what it doesn't have now: secrets, configs, or a network to
 // which it can't attach containers.
-func mayStart(st *state.State, t spec.Task) error {
-	if n, _ := st.NodeByID(t.Node); n.Role == spec.RoleManager || t.Live() {
+func (o owner) mayStart(t spec.Task) error {
+	if !o.worker || t.Live() {
 		return nil
 	}
 	if len(t.Spec.Secrets)+len(t.Spec.Configs) > 0 {
-		return fmt.Errorf("task %s has secrets or configs, so a worker can't start it: start it on a manager", t.Name)
+		return denied("task %s has secrets or configs, so a worker can't start it: start it on a manager", t.Name)
 	}
 	for _, a := range t.Attachments {
-		if n, err := st.Network(a.Network); err == nil && n.Unattachable {
-			return fmt.Errorf("task %s is on network %s, which isn't attachable, so a worker can't start it: "+
+		if n, err := o.st.Network(a.Network); err == nil && n.Unattachable {
+			return denied("task %s is on network %s, which isn't attachable, so a worker can't start it: "+
 				"start it on a manager", t.Name, n.Name)
 		}
 	}

@@ -3,6 +3,7 @@ package networks
 
 import (
 	"context"
+	"net/http"
 	"net/netip"
 	"time"
 
@@ -32,7 +33,7 @@ func New(h *leader.Host, steps *encryptionleader.Steps, hostRoutes func() []neti
 // FromRequest returns the network that a request asks for.
 func FromRequest(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, error) {
 	n := spec.Network{ID: id, Name: r.Name, Driver: r.Driver, Labels: r.Labels, MTU: int(r.Mtu), Internal: r.Internal, Options: r.Options, Node: r.Node, Unattachable: r.Unattachable, Created: time.Now().UnixMilli()}
-	n.IPAMOptions, n.ConfigFrom = r.IpamOptions, r.GetConfigFrom()
+	n.IPAMOptions, n.ConfigFrom, n.Asked = r.IpamOptions, r.GetConfigFrom(), api.ToAskedNetwork(r.GetAsked())
 	err := spec.ValidatePolicy(r.Policy)
 	if err != nil {
 		return n, leader.Invalid(err)
@@ -68,13 +69,24 @@ func FromRequest(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, erro
 
 // CreateNetwork creates a network.
 func (s *Networks) CreateNetwork(ctx context.Context, req *connect.Request[shoalv1.CreateNetworkRequest]) (*connect.Response[shoalv1.CreateNetworkResponse], error) {
-	n, err := FromRequest(req.Msg, leader.RequestID(req.Msg.Id, req.Header()))
+	c, err := s.Creation(req.Msg, leader.RequestID(req.Msg.Id, req.Header()))
 	if err != nil {
 		return nil, err
 	}
-	cmd := state.Command{CreateNetwork: &state.CreateNetwork{Network: n, HostRoutes: s.hostRoutes()}}
-	cmd.CreateNetwork.IPv4, cmd.CreateNetwork.IPv6 = req.Msg.GetIpv4(), req.Msg.GetIpv6()
-	res, err := s.h.CreateOnce(ctx, req.Header(), cmd, s.h.Propose)
+	n, err := s.Create(ctx, req.Header(), c)
+	return connect.NewResponse(&shoalv1.CreateNetworkResponse{Network: n}), err
+}
+
+// Creation returns the command for a request.
+func (s *Networks) Creation(r *shoalv1.CreateNetworkRequest, id string) (*state.CreateNetwork, error) {
+	n, err := FromRequest(r, id)
+	return &state.CreateNetwork{Network: n, HostRoutes: s.hostRoutes(), IPv4: r.GetIpv4(), IPv6: r.GetIpv6(), Engine: r.GetEngine()}, err
+}
+
+// Create proposes a Creation once, also if the call with that header is a repetition.
+func (s *Networks) Create(ctx context.Context, header http.Header, c *state.CreateNetwork) (*shoalv1.Network, error) {
+	n := c.Network
+	res, err := s.h.CreateOnce(ctx, header, state.Command{CreateNetwork: c}, s.h.Propose)
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Network(n.ID)
 		res.Network = &v
@@ -84,7 +96,7 @@ func (s *Networks) CreateNetwork(ctx context.Context, req *connect.Request[shoal
 	}
 	out := api.Network(*res.Network)
 	s.h.Read(func(st *state.State) { out.Warnings = st.Surroundings().OfNetwork(*res.Network) })
-	return connect.NewResponse(&shoalv1.CreateNetworkResponse{Network: out}), nil
+	return out, nil
 }
 
 // ListNetworks returns networks.

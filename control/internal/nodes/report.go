@@ -109,7 +109,7 @@ func (s *Nodes) CheckEndpoints(_ context.Context, req *connect.Request[shoalv1.C
 	var eps []spec.Endpoint
 	for _, c := range req.Msg.Claims {
 		e := spec.Endpoint{Node: c.GetNode(), Task: c.GetTask(), TaskName: c.GetTaskName(), Service: c.GetService(), Network: c.GetNetwork(), Aliases: c.GetAliases()}
-		e.Tenure = c.GetTenure()
+		e.Tenure, e.ByWorker = c.GetTenure(), !c.GetNotByWorker()
 		var err error
 		if e.Addrs, err = api.Addrs("address", c.GetAddrs()); err != nil {
 			return nil, leader.Invalid(fmt.Errorf("endpoint of task %s: %w", e.Task, err))

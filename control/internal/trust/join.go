@@ -97,7 +97,7 @@ func (s *Authority) JoinNode(ctx context.Context, req *connect.Request[shoalv1.J
 	err = s.h.Answer(func(st *state.State) error {
 		resp.Managers, resp.Subnets = s.managers(st), map[string]string{}
 		for _, n := range st.Networks() {
-			for i := 0; i < len(n.Subnets) && !n.OnLAN(); i++ {
+			for i := 0; i < len(n.Subnets) && !n.OnLAN() && n.Node == ""; i++ {
 				resp.Subnets[n.Subnets[i].String()] = n.Name
 			}
 		}

@@ -3,7 +3,7 @@
 package levels
 
 // Current is this build's level.
-const Current = 23
+const Current = 24
 
 // Code asks for a level by one of these names. A level has a name for each thing that depends on it.
 const (
@@ -57,6 +57,8 @@ const (
 	Parking         = 23 // a slot that returns gets its addresses back
 	BackendOptions  = 23 // backends with several ports, other checks, or for some nodes
 	Door            = 23 // app-root; hosts with underscores; a resolver for challenges; the time of an address's command; canaries' answers
+	Engines         = 24 // containers and bridges belong to their nodes; workers create them
+	Successor       = 24 // a service can have the name of one whose tasks are ending
 )
 
 // Brings says, by level, what users get. docs/upgrade.md has the commit of each.
@@ -94,4 +96,6 @@ var Brings = []string{
 		"plain TCP for busy connections; tasks in the mesh reach no programs of other hosts; networks avoid the nodes' addresses; " +
 		"slots get their addresses back; more options for backends, LANs, routes, DNS challenges and floating addresses; " +
 		"canaries must answer their connections",
+	24: "containers and bridge networks of Docker's socket belong to their nodes, and workers create them; networks show " +
+		"what was asked for; a removed service's name is free at once",
 }

@@ -23,6 +23,8 @@ type Task struct {
 	Upstreams []netip.AddrPort  `json:"upstreams,omitempty"`
 	Netns     string            `json:"netns"`
 	Links     map[string]string `json:"links,omitempty"`
+	Node      string            `json:"node,omitempty"`
+	Near      []string          `json:"near,omitempty"`
 	Host      netip.Addr        `json:"host,omitzero"`
 	NDots     bool              `json:"ndots,omitempty"`
 	Port      uint16            `json:"port"`             // of its sockets
@@ -54,7 +56,7 @@ func NewHost(cfg dns.Config, docker func(Task) netip.AddrPort) *Host {
 
 func (h *Host) askerOf(t Task) *dns.Asker {
 	a := &dns.Asker{Task: t.ID, Service: t.Service, Networks: t.Networks, NoForward: t.NoForward, IPv6: t.IPv6,
-		Upstreams: t.Upstreams, Netns: t.Netns, Links: t.Links, Host: t.Host, NDots: t.NDots}
+		Upstreams: t.Upstreams, Netns: t.Netns, Links: t.Links, Node: t.Node, Near: t.Near, Host: t.Host, NDots: t.NDots}
 	if t.Docker && h.docker != nil {
 		a.Beside = func() netip.AddrPort { return h.docker(t) }
 	}

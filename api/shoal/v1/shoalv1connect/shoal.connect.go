@@ -227,6 +227,14 @@ const (
 	ControlOfferAddressProcedure = "/shoal.v1.Control/OfferAddress"
 	// ControlChangeOwnTaskProcedure is the fully-qualified name of the Control's ChangeOwnTask RPC.
 	ControlChangeOwnTaskProcedure = "/shoal.v1.Control/ChangeOwnTask"
+	// ControlChangeOwnNetworkProcedure is the fully-qualified name of the Control's ChangeOwnNetwork
+	// RPC.
+	ControlChangeOwnNetworkProcedure = "/shoal.v1.Control/ChangeOwnNetwork"
+	// ControlListOwnNetworksProcedure is the fully-qualified name of the Control's ListOwnNetworks RPC.
+	ControlListOwnNetworksProcedure = "/shoal.v1.Control/ListOwnNetworks"
+	// ControlNoteRemoteChangeProcedure is the fully-qualified name of the Control's NoteRemoteChange
+	// RPC.
+	ControlNoteRemoteChangeProcedure = "/shoal.v1.Control/NoteRemoteChange"
 	// NodeImageListProcedure is the fully-qualified name of the Node's ImageList RPC.
 	NodeImageListProcedure = "/shoal.v1.Node/ImageList"
 	// NodeImagePullProcedure is the fully-qualified name of the Node's ImagePull RPC.
@@ -464,8 +472,12 @@ type ControlClient interface {
 	ConfigureNetwork(context.Context, *connect.Request[v1.ConfigureNetworkRequest]) (*connect.Response[v1.ConfigureNetworkResponse], error)
 	// OfferAddress names a free address, and another one each time. It allocates nothing.
 	OfferAddress(context.Context, *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error)
-	// ChangeOwnTask stops, starts or removes a task of the calling node. Workers may call it.
+	// A node's calls for its own containers and bridge networks. Workers may make them, too.
 	ChangeOwnTask(context.Context, *connect.Request[v1.ChangeOwnTaskRequest]) (*connect.Response[v1.ChangeOwnTaskResponse], error)
+	ChangeOwnNetwork(context.Context, *connect.Request[v1.ChangeOwnNetworkRequest]) (*connect.Response[v1.ChangeOwnNetworkResponse], error)
+	ListOwnNetworks(context.Context, *connect.Request[v1.ListOwnNetworksRequest]) (*connect.Response[v1.ListOwnNetworksResponse], error)
+	// NoteRemoteChange adds an event to the cluster's, and remembers the change for doctor.
+	NoteRemoteChange(context.Context, *connect.Request[v1.NoteRemoteChangeRequest]) (*connect.Response[v1.NoteRemoteChangeResponse], error)
 }
 
 // NewControlClient constructs a client for the shoal.v1.Control service. By default, it uses the
@@ -995,6 +1007,24 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(controlMethods.ByName("ChangeOwnTask")),
 			connect.WithClientOptions(opts...),
 		),
+		changeOwnNetwork: connect.NewClient[v1.ChangeOwnNetworkRequest, v1.ChangeOwnNetworkResponse](
+			httpClient,
+			baseURL+ControlChangeOwnNetworkProcedure,
+			connect.WithSchema(controlMethods.ByName("ChangeOwnNetwork")),
+			connect.WithClientOptions(opts...),
+		),
+		listOwnNetworks: connect.NewClient[v1.ListOwnNetworksRequest, v1.ListOwnNetworksResponse](
+			httpClient,
+			baseURL+ControlListOwnNetworksProcedure,
+			connect.WithSchema(controlMethods.ByName("ListOwnNetworks")),
+			connect.WithClientOptions(opts...),
+		),
+		noteRemoteChange: connect.NewClient[v1.NoteRemoteChangeRequest, v1.NoteRemoteChangeResponse](
+			httpClient,
+			baseURL+ControlNoteRemoteChangeProcedure,
+			connect.WithSchema(controlMethods.ByName("NoteRemoteChange")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -1086,6 +1116,9 @@ type controlClient struct {
 	configureNetwork  *connect.Client[v1.ConfigureNetworkRequest, v1.ConfigureNetworkResponse]
 	offerAddress      *connect.Client[v1.OfferAddressRequest, v1.OfferAddressResponse]
 	changeOwnTask     *connect.Client[v1.ChangeOwnTaskRequest, v1.ChangeOwnTaskResponse]
+	changeOwnNetwork  *connect.Client[v1.ChangeOwnNetworkRequest, v1.ChangeOwnNetworkResponse]
+	listOwnNetworks   *connect.Client[v1.ListOwnNetworksRequest, v1.ListOwnNetworksResponse]
+	noteRemoteChange  *connect.Client[v1.NoteRemoteChangeRequest, v1.NoteRemoteChangeResponse]
 }
 
 // CreateNetwork calls shoal.v1.Control.CreateNetwork.
@@ -1518,6 +1551,21 @@ func (c *controlClient) ChangeOwnTask(ctx context.Context, req *connect.Request[
 	return c.changeOwnTask.CallUnary(ctx, req)
 }
 
+// ChangeOwnNetwork calls shoal.v1.Control.ChangeOwnNetwork.
+func (c *controlClient) ChangeOwnNetwork(ctx context.Context, req *connect.Request[v1.ChangeOwnNetworkRequest]) (*connect.Response[v1.ChangeOwnNetworkResponse], error) {
+	return c.changeOwnNetwork.CallUnary(ctx, req)
+}
+
+// ListOwnNetworks calls shoal.v1.Control.ListOwnNetworks.
+func (c *controlClient) ListOwnNetworks(ctx context.Context, req *connect.Request[v1.ListOwnNetworksRequest]) (*connect.Response[v1.ListOwnNetworksResponse], error) {
+	return c.listOwnNetworks.CallUnary(ctx, req)
+}
+
+// NoteRemoteChange calls shoal.v1.Control.NoteRemoteChange.
+func (c *controlClient) NoteRemoteChange(ctx context.Context, req *connect.Request[v1.NoteRemoteChangeRequest]) (*connect.Response[v1.NoteRemoteChangeResponse], error) {
+	return c.noteRemoteChange.CallUnary(ctx, req)
+}
+
 // ControlHandler is an implementation of the shoal.v1.Control service.
 type ControlHandler interface {
 	CreateNetwork(context.Context, *connect.Request[v1.CreateNetworkRequest]) (*connect.Response[v1.CreateNetworkResponse], error)
@@ -1649,8 +1697,12 @@ type ControlHandler interface {
 	ConfigureNetwork(context.Context, *connect.Request[v1.ConfigureNetworkRequest]) (*connect.Response[v1.ConfigureNetworkResponse], error)
 	// OfferAddress names a free address, and another one each time. It allocates nothing.
 	OfferAddress(context.Context, *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error)
-	// ChangeOwnTask stops, starts or removes a task of the calling node. Workers may call it.
+	// A node's calls for its own containers and bridge networks. Workers may make them, too.
 	ChangeOwnTask(context.Context, *connect.Request[v1.ChangeOwnTaskRequest]) (*connect.Response[v1.ChangeOwnTaskResponse], error)
+	ChangeOwnNetwork(context.Context, *connect.Request[v1.ChangeOwnNetworkRequest]) (*connect.Response[v1.ChangeOwnNetworkResponse], error)
+	ListOwnNetworks(context.Context, *connect.Request[v1.ListOwnNetworksRequest]) (*connect.Response[v1.ListOwnNetworksResponse], error)
+	// NoteRemoteChange adds an event to the cluster's, and remembers the change for doctor.
+	NoteRemoteChange(context.Context, *connect.Request[v1.NoteRemoteChangeRequest]) (*connect.Response[v1.NoteRemoteChangeResponse], error)
 }
 
 // NewControlHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -2176,6 +2228,24 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(controlMethods.ByName("ChangeOwnTask")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlChangeOwnNetworkHandler := connect.NewUnaryHandler(
+		ControlChangeOwnNetworkProcedure,
+		svc.ChangeOwnNetwork,
+		connect.WithSchema(controlMethods.ByName("ChangeOwnNetwork")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlListOwnNetworksHandler := connect.NewUnaryHandler(
+		ControlListOwnNetworksProcedure,
+		svc.ListOwnNetworks,
+		connect.WithSchema(controlMethods.ByName("ListOwnNetworks")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlNoteRemoteChangeHandler := connect.NewUnaryHandler(
+		ControlNoteRemoteChangeProcedure,
+		svc.NoteRemoteChange,
+		connect.WithSchema(controlMethods.ByName("NoteRemoteChange")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/shoal.v1.Control/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case ControlCreateNetworkProcedure:
@@ -2350,6 +2420,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlOfferAddressHandler.ServeHTTP(w, r)
 		case ControlChangeOwnTaskProcedure:
 			controlChangeOwnTaskHandler.ServeHTTP(w, r)
+		case ControlChangeOwnNetworkProcedure:
+			controlChangeOwnNetworkHandler.ServeHTTP(w, r)
+		case ControlListOwnNetworksProcedure:
+			controlListOwnNetworksHandler.ServeHTTP(w, r)
+		case ControlNoteRemoteChangeProcedure:
+			controlNoteRemoteChangeHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -2701,6 +2777,18 @@ func (UnimplementedControlHandler) OfferAddress(context.Context, *connect.Reques
 
 func (UnimplementedControlHandler) ChangeOwnTask(context.Context, *connect.Request[v1.ChangeOwnTaskRequest]) (*connect.Response[v1.ChangeOwnTaskResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ChangeOwnTask is not implemented"))
+}
+
+func (UnimplementedControlHandler) ChangeOwnNetwork(context.Context, *connect.Request[v1.ChangeOwnNetworkRequest]) (*connect.Response[v1.ChangeOwnNetworkResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ChangeOwnNetwork is not implemented"))
+}
+
+func (UnimplementedControlHandler) ListOwnNetworks(context.Context, *connect.Request[v1.ListOwnNetworksRequest]) (*connect.Response[v1.ListOwnNetworksResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListOwnNetworks is not implemented"))
+}
+
+func (UnimplementedControlHandler) NoteRemoteChange(context.Context, *connect.Request[v1.NoteRemoteChangeRequest]) (*connect.Response[v1.NoteRemoteChangeResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.NoteRemoteChange is not implemented"))
 }
 
 // NodeClient is a client for the shoal.v1.Node service.

@@ -174,7 +174,9 @@ func (s *Images) FindImage(ctx context.Context, req *connect.Request[shoalv1.Fin
 		}
 		var runs []spec.Container
 		for _, t := range st.Tasks(state.TaskFilter{Node: reader}) {
-			runs = append(runs, t.Spec.Container)
+			if t.Docker == "" { // else the node has its image, and may have named any
+				runs = append(runs, t.Spec.Container)
+			}
 		}
 		for _, m := range st.Moves() {
 			runs = append(runs, st.MoveImages(m, reader)...)

@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/spec"
@@ -96,7 +97,9 @@ func objectOf(request any) string {
 	case *shoalv1.LeaveNodeRequest:
 		return r.Node
 	case *shoalv1.ChangeOwnTaskRequest:
-		return r.GetStop().GetRef() + r.GetStart().GetRef()
+		return api.OwnTaskOf(r)
+	case *shoalv1.ChangeOwnNetworkRequest:
+		return r.GetCreate().GetName() + r.GetRemove()
 	case *shoalv1.ImageSaveRequest:
 		return strings.Join(r.Images, " ")
 	case interface{ GetBlob() *shoalv1.Blob }:

@@ -88,10 +88,11 @@ var specFields = map[protoreflect.Name]map[Field]string{
 	},
 	"UpdateConfig": {{Free, Viewable}: "parallelism delay_ms monitor_ms max_failure_ratio failure_action order overlap"},
 	"Balance":      {{Free, Viewable}: "mode affinity_ms weight prefer"},
+	"AskedNetwork": {{Free, Discovery}: "attachable options"},
 	"Owner":        {{Admin, Viewable}: "kind id netns"},
 	"CreateNetworkRequest": {
-		{Checked, Viewable}: "name driver labels subnets id",
-		{Free, Viewable}:    "gateways ip_ranges mtu internal options policy unattachable reserved ipv4 ipv6 ipam_options",
+		{Checked, Viewable}: "name driver labels subnets id engine",
+		{Free, Viewable}:    "gateways ip_ranges mtu internal options policy unattachable reserved ipv4 ipv6 ipam_options asked",
 		{Admin, Viewable}:   "node config_only config_from",
 	},
 }

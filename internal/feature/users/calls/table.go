@@ -68,6 +68,7 @@ var table = map[string]Call{
 	"Control/StartTask":        {Managers, normal, admin, "task start", Audited | Solo},
 	"Control/RenameTask":       {Managers, normal, admin, "task rename", Audited | Solo},
 	"Control/UpdateTask":       {Managers, normal, admin, "task update", Audited | Solo},
+	"Control/NoteRemoteChange": {Managers, normal, admin, "event", 0},
 	"Control/RenewRoute":       {Managers, normal, admin, "route renew", Audited},
 	"Control/UpdateProxy":      {Managers, normal, admin, "route config", Audited},
 	"Control/UpdateNode":       {Managers, normal, admin, "node update", Audited},
@@ -92,6 +93,7 @@ var table = map[string]Call{
 	"Control/JoinNode":         {Joiners, small, nobody, "node join", Audited | NodeRetries | Tolerant},
 	"Control/LeaveNode":        {Self, normal, nobody, "node leave", Audited | Tolerant},
 	"Control/ChangeOwnTask":    {Self, normal, nobody, "task change", Audited},
+	"Control/ChangeOwnNetwork": {Self, normal, nobody, "network change", Audited},
 
 	"Control/RenewCertificate":  {Self, normal, nobody, byAgent, Tolerant | Solo},
 	"Control/AdmitManager":      {Managers, normal, nobody, byAgent, Tolerant}, // for itself
@@ -105,6 +107,7 @@ var table = map[string]Call{
 	"Control/ProxyCertificates": {Self, normal, nobody, byAgent, NodeRetries}, // if it runs the proxy
 	"Control/ProxyChallenges":   {Self, normal, nobody, byAgent, NodeRetries}, // if it runs the proxy
 	"Control/ListAttachable":    {Self, normal, nobody, byAgent, ClientRetries | NodeRetries | Attaches},
+	"Control/ListOwnNetworks":   {Self, normal, nobody, byAgent, ClientRetries | NodeRetries},
 	"Control/ListAttached":      {Self, normal, nobody, byAgent, ClientRetries | NodeRetries | Attaches},
 	"Control/ConfigureNetwork":  {Self, normal, nobody, byAgent, 0},
 	"Control/ChangeAttached":    {Self, normal, nobody, byAgent, Attaches},

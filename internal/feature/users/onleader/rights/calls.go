@@ -129,7 +129,7 @@ func (s *Scope) createNetwork(r *shoalv1.CreateNetworkRequest) (err error) {
 		return access.Refusal("user %s may not set %s above %d: it needs the role admin",
 			s.user.Name, spec.OptMulticastRate, usual)
 	}
-	r.Id = s.ownID(r.Id)
+	r.Id, r.Engine = s.ownID(r.Id), "" // it would take the name of an admin's bridge
 	// Nodes route the virtual IPs of published ports, so a subnet could cut them off from a server.
 	cluster, _ := s.st.Cluster()
 	for _, text := range r.Subnets {
