@@ -42,6 +42,10 @@ type Asker struct {
 	Beside func() netip.AddrPort
 	// Links are names of the asker's own: alias → name.
 	Links map[string]string
+	// Node is the ID of the asker's node. Near are those names, in lower case, that mean only a task of that node: the
+	// targets of its links, which other nodes' containers may have as their names, too.
+	Node string
+	Near []string
 	// Host is the address of the node, for [spec.HostName].
 	Host netip.Addr
 	// NDots: the task set the resolver option ndots to 1 or more, which asks for
@@ -157,7 +161,7 @@ func (u *unit) named(out []target, network, node string, slot int) []target {
 // only what is there.
 func (z *Zone) on(buf []target, who side, network, name, node string) ([]target, bool) {
 	claims, _ := z.names.get(nameKey{network, name})
-	if claims = who.sees(claims, name); len(claims) == 0 && who.onlyOwn {
+	if claims = who.sees(z.nearest(who, network, name, node != "", claims), name); len(claims) == 0 && who.onlyOwn {
 		return nil, false
 	} else if len(claims) == 0 {
 		return z.slot(buf, network, name, node)

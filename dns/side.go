@@ -8,21 +8,23 @@ import (
 // side is the stack from which an asker looks at one name.
 type side struct {
 	stack   string
-	prefers bool // the claims of its stack hide the others
-	onlyOwn bool // it ignores the others
+	prefers bool   // the claims of its stack hide the others
+	onlyOwn bool   // it ignores the others
+	node    string // ID of the asker's
+	near    bool   // the name means only a task of that node
 }
 
 func (z *Zone) sideOf(a *Asker, name string) side {
 	if a.Service == "" {
-		return side{}
+		return side{node: a.Node, near: slices.Contains(a.Near, name)}
 	}
 	for _, id := range a.Networks {
 		if u, ok := z.units.get(unitKey{a.Service, id}); ok {
 			kept := len(u.scope.Kept) > 0 && slices.Contains(u.scope.Kept, strings.TrimPrefix(name, "tasks."))
-			return side{stack: u.scope.Stack, prefers: u.scope.Stack != "" && !kept}
+			return side{stack: u.scope.Stack, prefers: u.scope.Stack != "" && !kept, node: a.Node}
 		}
 	}
-	return side{}
+	return side{node: a.Node}
 }
 
 // sees returns those claims to a name that count for the asker.

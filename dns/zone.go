@@ -61,6 +61,7 @@ type endpoint struct {
 	node     string
 	addrs    []netip.Addr
 	state    spec.EndpointState
+	byWorker bool
 }
 
 // kind tells how a claim uses its unit.
@@ -238,7 +239,7 @@ func (c *unitChange) apply(k unitKey, old *unit) *unit {
 
 func newEndpoint(e spec.Endpoint) *endpoint {
 	return &endpoint{task: e.Task, name: lower(e.TaskName), hostname: lower(e.Hostname), aliases: lowerAll(e.Aliases),
-		slot: e.Slot, node: e.Node, addrs: e.Addrs, state: e.State}
+		slot: e.Slot, node: e.Node, addrs: e.Addrs, state: e.State, byWorker: e.ByWorker}
 }
 
 type edits struct {

@@ -155,6 +155,9 @@ func appendBlob(b, blob []byte) []byte {
 	return append(b, blob...)
 }
 
+// endpointByWorker is a bit of the flags that end an endpoint.
+const endpointByWorker = 1
+
 // appendContent encodes an endpoint; of one that is gone only its key.
 func appendContent(b []byte, ep spec.Endpoint, gone bool) []byte {
 	b = appendString(b, ep.Task)
@@ -175,14 +178,17 @@ func appendContent(b []byte, ep spec.Endpoint, gone bool) []byte {
 	for _, a := range ep.Aliases {
 		b = appendString(b, a)
 	}
-	if ep.Tenure != 0 || len(ep.Groups) > 0 {
+	if ep.Tenure != 0 || len(ep.Groups) > 0 || ep.ByWorker {
 		b = binary.AppendUvarint(b, ep.Tenure)
 	}
-	if len(ep.Groups) > 0 {
+	if len(ep.Groups) > 0 || ep.ByWorker {
 		b = binary.AppendUvarint(b, uint64(len(ep.Groups)))
 		for _, g := range ep.Groups {
 			b = appendAddr(b, g)
 		}
+	}
+	if ep.ByWorker {
+		b = append(b, endpointByWorker)
 	}
 	return b
 }
@@ -490,6 +496,9 @@ func (r *reader) content(gone bool) (ep spec.Endpoint) {
 		for range r.count(spec.MaxGroups, 5) {
 			ep.Groups = append(ep.Groups, r.addr())
 		}
+	}
+	if len(r.b) > 0 {
+		ep.ByWorker = r.byte()&endpointByWorker != 0
 	}
 	return ep
 }

@@ -223,7 +223,7 @@ func (c *claims) release(k claimKey, x *claim) {
 
 // sameClaim tells whether two endpoints say the same of what the managers gave.
 func sameClaim(a, b spec.Endpoint) bool {
-	return a.Tenure == b.Tenure &&
+	return a.Tenure == b.Tenure && a.ByWorker == b.ByWorker &&
 		a.TaskName == b.TaskName && a.Service == b.Service && slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Aliases, b.Aliases)
 }
 

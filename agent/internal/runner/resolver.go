@@ -67,7 +67,7 @@ func (r *runner) resolveAs(t spec.Task) {
 func (r *runner) asker() names.Task {
 	t := r.task
 	a := names.Task{ID: t.ID, Host: r.cfg.HostAddr, Netns: r.ns, Port: r.dnsPort, NDots: ndots(t.Spec.DNSOptions),
-		Service: t.Service, NoForward: true, Docker: t.Spec.Owner.Kind == spec.OwnerDocker}
+		Service: t.Service, Node: t.Node, NoForward: true, Docker: t.Spec.Owner.Kind == spec.OwnerDocker}
 	for _, at := range withoutIPv6(t.Spec, t.Attachments) {
 		if at.Joined > r.resolves || at.Leaving != 0 && at.Leaving <= r.resolves {
 			continue
@@ -88,7 +88,11 @@ func (r *runner) asker() names.Task {
 		links = append(links, at.Links...)
 	}
 	for _, l := range links {
-		if target, alias := spec.ParseLink(l); !strings.EqualFold(target, alias) {
+		target, alias := spec.ParseLink(l)
+		if t.Docker != "" && r.hasContainer(target) {
+			a.Near = append(a.Near, strings.ToLower(target))
+		}
+		if !strings.EqualFold(target, alias) {
 			if a.Links == nil {
 				a.Links = map[string]string{}
 			}
@@ -96,6 +100,16 @@ func (r *runner) asker() names.Task {
 		}
 	}
 	return a
+}
+
+// hasContainer reports whether a container of Docker's API on this node has a name. Tasks.mu is held.
+func (m *Tasks) hasContainer(name string) bool {
+	for _, r := range m.runners {
+		if r.task.Docker != "" && r.task.Name == name {
+			return true
+		}
+	}
+	return false
 }
 
 // ndots tells whether the resolver options (resolv.conf(5)) ask for names with

@@ -30,7 +30,7 @@ func Bring(
 	err = errors.New("no manager is known")
 	for _, m := range managers { // one of them leads
 		var resp *connect.Response[shoalv1.AdoptResponse]
-		if resp, err = m.Adopt(ctx, connect.NewRequest(&shoalv1.AdoptRequest{Node: node, Networks: nets, Tasks: tasks})); err == nil {
+		if resp, err = adopt(ctx, m, &shoalv1.AdoptRequest{Node: node, Networks: nets, Tasks: tasks}); err == nil {
 			return toTasks(resp.Msg.Tasks)
 		}
 		if connect.CodeOf(err) != connect.CodeUnavailable {
@@ -42,6 +42,19 @@ func Bring(
 	}
 	return nil, fmt.Errorf("the cluster can't take over this node's own containers and networks: %w; rename or remove them "+
 		"with the docker command, or remove all of them with 'shoal leave --force'", err)
+}
+
+// adopt repeats a request without the field that a leader below levels.Engines refuses.
+func adopt(ctx context.Context, m shoalv1connect.ControlClient, r *shoalv1.AdoptRequest) (*connect.Response[shoalv1.AdoptResponse], error) {
+	resp, err := m.Adopt(ctx, connect.NewRequest(r))
+	asked := func(n *shoalv1.Network) bool { return n.GetAsked() != nil }
+	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !slices.ContainsFunc(r.GetNetworks(), asked) {
+		return resp, err
+	}
+	for _, n := range r.GetNetworks() {
+		n.Asked = nil
+	}
+	return m.Adopt(ctx, connect.NewRequest(r))
 }
 
 func toTasks(wire []*shoalv1.Task) (out []spec.Task, _ error) {
