@@ -19,6 +19,7 @@ type Image struct {
 	Damaged bool     // something of it is missing
 	Labels  map[string]string
 	Parent  string // digest of the image that it was committed from
+	Local   bool   // it was loaded, built or tagged under this name, and no registry is known to have it
 }
 
 // Images are those of a node.

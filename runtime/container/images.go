@@ -337,6 +337,7 @@ func describe(ctx context.Context, i client.Image, using map[string][]string) ru
 		img.Created, img.Labels = *cmp.Or(s.Created, &img.Created), s.Config.Labels
 	}
 	img.InUse, img.Parent = using[img.Digest], i.Labels()[labelParent]
+	img.Local = !heldImage(i.Metadata()).Pulled && i.Labels()[labelPushed] != img.Digest
 	return img
 }
 

@@ -63,7 +63,7 @@ func (e *Executor) makeVolumes(
 		if m.places, err = arrange(userPlaces(volumes), within(root)); err != nil {
 			return err
 		}
-		return e.sources(ctx, m, b.ID, root)
+		return e.sources(ctx, m, b.Task, root)
 	})
 }
 

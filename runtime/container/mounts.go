@@ -63,7 +63,7 @@ func (e *Executor) mounts(ctx context.Context, c *client.Client, img client.Imag
 			if kept {
 				root = ""
 			}
-			return e.sources(ctx, m, b.ID, root)
+			return e.sources(ctx, m, b.Task, root)
 		})
 	}
 	if err == nil {
@@ -77,6 +77,9 @@ func (e *Executor) mounts(ctx context.Context, c *client.Client, img client.Imag
 	if err != nil {
 		m.release()
 		return nil, err
+	}
+	if err := showLongID(m.places, b); err != nil {
+		e.log.Warn("a container won't find its ID in /proc/self/mountinfo", "task", b.Name, "error", err)
 	}
 	return m, nil
 }
@@ -122,7 +125,7 @@ func (e *Executor) withImage(ctx context.Context, c *client.Client, img client.I
 
 // sources finds or makes what is mounted at the user's places. Image is where the image's files
 // are, for volumes; "": these are not filled.
-func (e *Executor) sources(ctx context.Context, m *mounted, id, image string) error {
+func (e *Executor) sources(ctx context.Context, m *mounted, t runtime.Task, image string) error {
 	for i := range m.places {
 		p := &m.places[i]
 		if p.user == nil {
@@ -133,9 +136,13 @@ func (e *Executor) sources(ctx context.Context, m *mounted, id, image string) er
 		case spec.MountTmpfs:
 			p.Mount = tmpfs(*p.user, p.Destination)
 		case spec.MountBind:
-			err = e.bind(p, *p.user)
+			if e.cfg.Volumes != nil && standsForVolumes(t, *p.user, dockerVolumes) {
+				err = e.bindVolumes(p)
+			} else {
+				err = e.bind(p, *p.user)
+			}
 		case spec.MountVolume:
-			err = e.volume(ctx, m, p, id, image)
+			err = e.volume(ctx, m, p, t.ID, image)
 		}
 		if err != nil {
 			return err

@@ -18,6 +18,9 @@ import (
 	"github.com/shoalnet/shoal/runtime"
 )
 
+// labelPushed is the digest that an image had when it was last pushed under its name.
+const labelPushed = "net.shoal.pushed"
+
 // PushImage implements runtime.ImagePusher.
 func (e *Executor) PushImage(ctx context.Context, image, auth string, layer func(runtime.LayerProgress)) (string, int64, error) {
 	name, err := Normalize(image)
@@ -65,6 +68,10 @@ func (e *Executor) PushImage(ctx context.Context, image, auth string, layer func
 				return "", 0, explainPush(image, got.reason(err))
 			}
 			sent.tell(true)
+			i.Labels = map[string]string{labelPushed: i.Target.Digest.String()}
+			if _, err := c.ImageService().Update(ctx, i, "labels."+labelPushed); err != nil {
+				e.log.Warn("can't note that a registry has an image", "image", shown(image), "error", err)
+			}
 			return top.Digest.String(), top.Size, nil
 		}
 	}

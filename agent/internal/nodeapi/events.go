@@ -2,12 +2,14 @@ package nodeapi
 
 import (
 	"context"
+	"strings"
 
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // LocalEvents streams the node's journal.
@@ -29,7 +31,7 @@ func (a *Server) RecordEvent(
 	for key, value := range e.GetAttributes() {
 		attrs = append(attrs, key, value)
 	}
-	if e.GetType() != "container" || e.GetId() == "" {
+	if e.GetType() != "container" || e.GetId() == "" || strings.HasPrefix(e.GetAction(), spec.RemotePrefix) {
 		a.cfg.Journal.Record(e.GetType(), e.GetAction(), e.GetId(), attrs...)
 	} else if a.cfg.Tasks != nil {
 		if t, _, ok := a.cfg.Tasks.Find(e.GetId()); ok {

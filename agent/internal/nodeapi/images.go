@@ -51,7 +51,7 @@ func imageError(err error) error {
 
 func wireImage(i runtime.Image) *shoalv1.Image {
 	return &shoalv1.Image{Name: i.Name, Ref: i.Ref, Digest: i.Digest, Size: i.Size, CreatedMs: i.Created.UnixMilli(), InUse: i.InUse, Damaged: i.Damaged,
-		Labels: i.Labels, Parent: i.Parent}
+		Labels: i.Labels, Parent: i.Parent, Local: i.Local}
 }
 
 // ImageList lists the node's images.

@@ -43,6 +43,7 @@ func (a *Server) LocalTasks(
 			resp.Networks = append(resp.Networks, api.Network(n))
 		}
 	}
+	services := a.cfg.Assignment().AllServices()
 	sizer, _ := a.cfg.Runtime.(runtime.Sizer)
 	for id, record := range records {
 		here, runs := a.cfg.Tasks.Local(id)
@@ -50,6 +51,9 @@ func (a *Server) LocalTasks(
 			continue
 		}
 		t := localTask(record, here, runs)
+		if s := services.Get(t.GetTask().GetService()); s != nil {
+			t.LogOptions = s.Spec.DetailOptions()
+		}
 		if sizer != nil && req.Msg.GetSize() {
 			t.Size, _ = sizer.Size(ctx, id) // it may have no files
 		}

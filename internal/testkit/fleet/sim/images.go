@@ -89,7 +89,7 @@ func (s *images) find(ref string) (held, error) {
 
 func (s *images) describe(h held) runtime.Image {
 	return runtime.Image{
-		Name: shortName(h.Name), Ref: h.Name, Digest: h.Digest, Size: int64(len(h.Layer)), Created: h.Since,
+		Name: shortName(h.Name), Ref: h.Name, Digest: h.Digest, Size: int64(len(h.Layer)), Created: h.Since, Local: !h.Pulled,
 		InUse: s.programs.users(func(t *task) []string { return []string{t.digest} })[h.Digest],
 	}
 }
