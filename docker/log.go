@@ -2,6 +2,8 @@ package docker
 
 import (
 	"maps"
+	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -32,6 +34,12 @@ func toLog(d swarm.Driver, warn warner) spec.LogConfig {
 		if key == "mode" && value == "non-blocking" { // as all drivers are
 			continue
 		}
+		if out.OnlyFiles() && spec.IsDetailOption(key) { // LogDetails reads it from what was posted
+			if _, err := regexp.Compile(value); err != nil && strings.HasSuffix(key, "-regex") {
+				warn("log option %s=%s is ignored: %v", key, value, err)
+			}
+			continue
+		}
 		err := next.SetOption(key, value)
 		if next.Size != 0 {
 			next.Size = min(max(next.Size, spec.MinLogSize), spec.MaxLogSize)
@@ -60,4 +68,29 @@ func logAdvice(key, value string, err error) string {
 		text = strings.TrimPrefix(text, named)
 	}
 	return text
+}
+
+// LogDetails returns the labels and variables of a task that some log options choose, as sorted KEY=VALUE with the
+// escapes of URLs. A variable goes before a label of its name.
+func LogDetails(t spec.Task, options map[string]string) (out []string) {
+	env, chosen := map[string]string{}, map[string]string{}
+	for _, e := range t.Spec.Env {
+		if key, value, set := strings.Cut(e, "="); set {
+			env[key] = value
+		}
+	}
+	choose := func(option string, from map[string]string) {
+		pattern, err := regexp.Compile(options[option+"-regex"])
+		for key, value := range from {
+			if slices.Contains(strings.Split(options[option], ","), key) || err == nil && pattern.String() != "" && pattern.MatchString(key) {
+				chosen[key] = value
+			}
+		}
+	}
+	choose("labels", t.DockerLabels())
+	choose("env", env)
+	for _, key := range slices.Sorted(maps.Keys(chosen)) {
+		out = append(out, url.QueryEscape(key)+"="+url.QueryEscape(chosen[key]))
+	}
+	return out
 }

@@ -60,7 +60,8 @@ func UpdateServiceSpec(s spec.ServiceSpec, posted swarm.ServiceSpec) (spec.Servi
 	}
 	out := merge(s, filled, merge(s, seen, want))
 	out.Routes = routes
-	if out.Docker = then; !same(reflect.ValueOf(shown(out)), reflect.ValueOf(posted)) {
+	out.Docker = then
+	if in := reflect.ValueOf(posted); !same(reflect.ValueOf(shown(out)), in) && !same(reflect.ValueOf(InsertDefaults(out)), in) {
 		out.Docker = Posted(posted)
 	}
 	return out, warnings, nil

@@ -175,3 +175,17 @@ func FitAttachments(in []swarm.NetworkAttachmentConfig, publishes bool, find fun
 	}
 	return out, warnings
 }
+
+// Asked returns what a network keeps of its request, for Docker's API to show.
+func Asked(in network.CreateRequest) *shoalv1.AskedNetwork {
+	return &shoalv1.AskedNetwork{Attachable: in.Attachable, Options: in.Options}
+}
+
+// Attachable reports whether Docker's API shows a network as attachable: as it was asked for, if that is known. Otherwise
+// only the networks of a swarm are.
+func Attachable(n *shoalv1.Network) bool {
+	if n.GetAsked() != nil {
+		return n.GetAsked().GetAttachable()
+	}
+	return !n.GetUnattachable() && (n.GetDriver() == spec.DriverOverlay || spec.OnLAN(n.GetDriver()))
+}

@@ -188,13 +188,15 @@ func taskOf(w *shoalv1.Task, t spec.Task, of *shoalv1.Service, nets Networks) sw
 		}
 	} else if w.VolumeNote != "" {
 		out.Status.Err = w.VolumeNote // the only text that 'docker service ps' shows
-	} else if f := findings.Of(w); f != nil {
+	} else if f := findings.Of(w); f != nil && f.GetKind() == findings.Port && len(of.GetSpec().GetPorts()) > 1 {
+		out.Status.Message = findings.Line(f) // stacks publish ports that a program may not use, like 443/udp
+	} else if f != nil {
 		out.Status.Err = findings.Line(f)
 	}
 	for _, a := range t.Attachments {
 		n := nets[a.Network]
 		at := swarm.NetworkAttachment{Network: swarm.Network{ID: a.Network, Meta: meta(n.GetVersion(), n.GetCreatedMs(), 0), Spec: swarm.NetworkSpec{Annotations: swarm.Annotations{Name: n.GetName(), Labels: orEmpty(n.GetLabels())},
-			DriverConfiguration: &swarm.Driver{Name: n.GetDriver()}, Attachable: !n.GetUnattachable(), Scope: Scope(n.GetDriver())}}}
+			DriverConfiguration: &swarm.Driver{Name: n.GetDriver()}, Attachable: !n.GetUnattachable() && (n.GetAsked() == nil || Attachable(n)), Scope: Scope(n.GetDriver())}}}
 		for _, ip := range a.Addrs {
 			at.Addresses = append(at.Addresses, nets.prefix(a.Network, ip))
 		}

@@ -106,7 +106,7 @@ func (d *deployment) prepare(ctx context.Context) (err error) {
 	if !d.Changed() {
 		return nil
 	}
-	if d.now, err = look(ctx, d.c); err != nil {
+	if d.now, err = look(ctx, d.c, d.node); err != nil {
 		return err
 	}
 	ending, err := d.remove(ctx, d.first)

@@ -123,6 +123,9 @@ func (p *Plan) networkRequest(n networkRequest) (*shoalv1.CreateNetworkRequest, 
 		req.Node = p.node
 	}
 	req.Unattachable = p.settings.Import && !n.Attachable && p.level >= unattachableLevel
+	if p.level >= levels.Engines {
+		req.Asked = docker.Asked(n)
+	}
 	return req, nil
 }
 

@@ -136,7 +136,16 @@ func byName[T any](list []T, name func(T) string) map[string]T {
 	return out
 }
 
-func look(ctx context.Context, c *client.Client) (out cluster, err error) {
+// networksByName returns the networks that names mean on a node. A network of the whole cluster comes first, and then the
+// node's own bridge. A name never means a bridge that a worker has made.
+func networksByName(all []*shoalv1.Network, node string) map[string]*shoalv1.Network {
+	all = slices.DeleteFunc(slices.Clone(all), (*shoalv1.Network).GetByWorker)
+	rank := func(n *shoalv1.Network) int { return slices.Index([]string{node, ""}, n.GetNode()) }
+	slices.SortStableFunc(all, func(a, b *shoalv1.Network) int { return rank(a) - rank(b) })
+	return byName(all, (*shoalv1.Network).GetName)
+}
+
+func look(ctx context.Context, c *client.Client, node string) (out cluster, err error) {
 	nets, _, err := c.Networks(ctx)
 	if err != nil {
 		return out, err
@@ -150,7 +159,7 @@ func look(ctx context.Context, c *client.Client) (out cluster, err error) {
 	if err != nil {
 		return out, err
 	}
-	out.networks = byName(nets, (*shoalv1.Network).GetName)
+	out.networks = networksByName(nets, node)
 	out.services = byName(services, func(s *shoalv1.Service) string { return s.GetSpec().GetName() })
 	for _, k := range []struct {
 		kind spec.BlobKind
@@ -184,7 +193,7 @@ func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings, unch
 		return nil, err
 	}
 	p.node, p.level = info.Msg.GetNode().GetId(), int(info.Msg.ClusterLevel)
-	now, err := look(ctx, c)
+	now, err := look(ctx, c, p.node)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ var ErrNothing = errors.New("nothing found in stack")
 // can be deployed at once all the same: the managers wait for what is ending. say is told of
 // each object.
 func Delete(ctx context.Context, c *client.Client, stack string, wait bool, say func(string)) error {
-	now, err := look(ctx, c)
+	now, err := look(ctx, c, "")
 	if err != nil {
 		return err
 	}

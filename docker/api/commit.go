@@ -84,7 +84,7 @@ func (s *Server) containerUpdate(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	req := &shoalv1.UpdateTaskRequest{Ref: t.GetId(), Resources: all, Restart: &restart, Docker: posted}
-	if err := s.c.UpdateTask(ctx, req); err != nil {
+	if err := s.update(ctx, req); err != nil {
 		return errors.Join(err, limit(t.GetSpec().GetResources()))
 	}
 	if err := s.shows(ctx, t, func(now containers.Container) bool {

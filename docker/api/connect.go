@@ -15,28 +15,32 @@ import (
 
 // toRewire returns the network of a request, and its container. That is zero if the request names a service, which
 // only Shoal can connect.
-func (s *Server) toRewire(r *http.Request, target string) (n *shoalv1.Network, c containers.Container, err error) {
-	ctx := r.Context()
+func (s *Server) toRewire(r *http.Request, target string) (e engine, n *shoalv1.Network, c containers.Container, err error) {
+	ctx, ref := r.Context(), r.PathValue("ref")
 	if c, err = s.container(ctx, target); isStatus(err, http.StatusNotFound) {
 		if _, other := s.service(ctx, target); other == nil {
 			err = nil
 		}
 	}
 	if err == nil {
-		_, err = s.ownCluster(ctx)
+		e, err = s.engine(ctx)
+	}
+	if err == nil && c.Task != nil {
+		ref, err = e.networkOf(ctx, c.GetNode(), ref)
 	}
 	if err == nil {
-		n, err = s.network(ctx, r.PathValue("ref"))
+		n, err = e.network(ctx, ref)
 	}
-	return n, c, err
+	return e, n, c, err
 }
 
 // rewired answers once a container's node shows it as on a network, or as not on it.
 func (s *Server) rewired(ctx context.Context, w http.ResponseWriter, c containers.Container, id string, on bool) error {
 	if c.Task != nil {
 		if err := s.shows(ctx, c, func(now containers.Container) bool {
+			wired := func(change uint64) bool { return !now.Runs() || change <= now.GetStatus().GetWired() }
 			return on == slices.ContainsFunc(now.GetAttachments(), func(a *shoalv1.Attachment) bool {
-				return a.GetNetwork() == id && a.GetLeaving() == 0
+				return a.GetNetwork() == id && (a.GetLeaving() == 0 && wired(a.GetJoined()) || !on && !wired(a.GetLeaving()))
 			})
 		}); err != nil {
 			return err
@@ -51,7 +55,7 @@ func (s *Server) networkConnect(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
-	n, c, err := s.toRewire(r, in.Container)
+	e, n, c, err := s.toRewire(r, in.Container)
 	if err != nil {
 		return err
 	}
@@ -65,7 +69,7 @@ func (s *Server) networkConnect(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	req.Amend = c.Task != nil && c.Rests() && len(req.Aliases)+len(req.Addrs)+len(req.Links)+len(req.Mac) > 0 &&
 		slices.ContainsFunc(c.GetAttachments(), func(a *shoalv1.Attachment) bool { return a.GetNetwork() == n.GetId() })
-	resp, err := s.c.Control.ConnectNetwork(ctx, connect.NewRequest(req))
+	resp, err := e.Control.ConnectNetwork(ctx, connect.NewRequest(req))
 	switch {
 	case isStatus(err, http.StatusConflict) && c.Task != nil && !c.Runs(): // Docker takes that for done
 	case isStatus(err, http.StatusConflict):
@@ -73,7 +77,7 @@ func (s *Server) networkConnect(w http.ResponseWriter, r *http.Request) error {
 	case err != nil:
 		return err
 	default:
-		if err := s.c.AwaitConnected(ctx, n.GetId(), resp.Msg); err != nil {
+		if err := e.AwaitConnected(ctx, n.GetId(), resp.Msg); err != nil {
 			return err
 		}
 	}
@@ -111,7 +115,7 @@ func (s *Server) networkDisconnect(w http.ResponseWriter, r *http.Request) error
 	if err := decode(r, &in); err != nil {
 		return err
 	}
-	n, c, err := s.toRewire(r, in.Container)
+	e, n, c, err := s.toRewire(r, in.Container)
 	if err != nil {
 		return err
 	}
@@ -120,9 +124,9 @@ func (s *Server) networkDisconnect(w http.ResponseWriter, r *http.Request) error
 		req.Target = c.GetId()
 	}
 	ctx := r.Context()
-	resp, err := s.c.Control.DisconnectNetwork(ctx, connect.NewRequest(req))
+	resp, err := e.Control.DisconnectNetwork(ctx, connect.NewRequest(req))
 	if err == nil {
-		err = s.c.AwaitDisconnected(ctx, n.GetId(), resp.Msg)
+		err = e.AwaitDisconnected(ctx, n.GetId(), resp.Msg)
 	}
 	if err != nil {
 		return err

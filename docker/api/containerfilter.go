@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // containerFilter returns a function that tells which containers the filters of docker ps select. all has the
@@ -35,7 +36,7 @@ func containerFilter(
 			volumes = append(volumes, cmp.Or(m.Name, m.Source), m.Destination)
 		}
 		hasExited := !c.Active() && c.Life.GetStartedNs() != 0
-		return between[d.ID] && f.prefix("id", d.ID) && f.part("name", d.Names...) && f.labels("label", d.Labels) &&
+		return between[d.ID] && (f.prefix("id", d.ID) || f.is("id", spec.LongID(d.ID))) && f.part("name", d.Names...) && f.labels("label", d.Labels) &&
 			f.is("status", string(d.State)) && f.is("health", string(c.Health())) && f.is("volume", volumes...) &&
 			f.is("isolation", "default") && (!asked || isTask == (c.GetService() != "")) &&
 			(f.is("network", networks...) || f.prefix("network", ids...)) && hasPorts(f, d.Ports) &&

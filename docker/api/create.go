@@ -54,17 +54,17 @@ func (s *Server) containerCreate(w http.ResponseWriter, r *http.Request) error {
 	if text := otherPlatform(r); text != "" {
 		warnings = append(warnings, text)
 	}
-	m, err := s.info(ctx)
+	e, err := s.engine(ctx)
 	if err != nil {
 		return err
 	}
-	if m.GetClusterLevel() >= spec.LevelContainers {
+	if e.info.GetClusterLevel() >= spec.LevelContainers {
 		var whole bool
 		if req.Docker, whole = posted.Encode(); !whole {
 			warnings = append(warnings, "the configuration is too long to keep: inspect will show it in other words")
 		}
 	}
-	t, err := s.c.CreateTask(ctx, req)
+	t, err := e.CreateTask(ctx, req)
 	if err != nil {
 		return s.nameTaken(ctx, err, req.GetName())
 	}
@@ -77,7 +77,7 @@ func (s *Server) containerCreate(w http.ResponseWriter, r *http.Request) error {
 // arrived waits until this node has a new container, and has made its files and volumes.
 func (s *Server) arrived(ctx context.Context, t *shoalv1.Task) error {
 	for end, pause := time.Now().Add(showTime), firstLook; ; pause = min(2*pause, lookEvery) {
-		own, err := s.local(ctx, "", t.GetId())
+		own, err := containersOf(ctx, s.c, "", t.GetId())
 		c, there := containers.Exactly(own, t.GetId())
 		switch {
 		case err != nil:
@@ -118,8 +118,12 @@ func (s *Server) toCreate(
 	if len(config.Entrypoint)+len(config.Cmd) == 0 {
 		return posted, nil, nil, status(http.StatusBadRequest, "no command specified: the image has none")
 	}
-	if h.NetworkMode.IsContainer() { // its ports are the other's
+	if h.NetworkMode.IsContainer() {
+		// Its ports and its host name are the other's. So what inspect shows can be posted back.
 		config.ExposedPorts = in.ExposedPorts
+		if other, err := s.container(ctx, h.NetworkMode.ConnectedContainer()); err == nil && config.Hostname == other.Life.GetHostname() {
+			config.Hostname = ""
+		}
 	}
 	if host, _ := os.Hostname(); h.NetworkMode.IsHost() && !h.UTSMode.IsHost() && spec.ValidateHostname(host) == nil {
 		config.Hostname = cmp.Or(config.Hostname, host)
@@ -178,7 +182,7 @@ func endpointsOf(in createRequest, h *container.HostConfig) map[string]*network.
 func (s *Server) toTask(
 	ctx context.Context, run docker.Run, h *container.HostConfig, name string,
 ) (*shoalv1.CreateTaskRequest, error) {
-	m, err := s.ownCluster(ctx)
+	e, err := s.engine(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -189,6 +193,11 @@ func (s *Server) toTask(
 	}
 	if err != nil {
 		return nil, err
+	}
+	for i, a := range run.Networks {
+		if run.Networks[i].Network, err = e.networkOf(ctx, e.id(), a.Network); err != nil {
+			return nil, err
+		}
 	}
 	// Only links on the default network set variables, and need their target to exist.
 	var legacy, others []string
@@ -209,10 +218,10 @@ func (s *Server) toTask(
 		return is
 	})
 	req := &shoalv1.CreateTaskRequest{
-		Name: name, Node: m.GetNode().GetId(), Later: true, Spec: api.TaskSpec(run.Task),
+		Name: name, Node: e.id(), Later: true, Spec: api.TaskSpec(run.Task),
 		Networks: api.NetworkAttachments(run.Networks), Ports: api.Ports(run.Ports),
 	}
-	if err := s.c.VolumesFrom(ctx, req, run.VolumesFrom); err != nil {
+	if err := e.VolumesFrom(ctx, req, run.VolumesFrom); err != nil {
 		return nil, badInput(err)
 	}
 	own := req.GetSpec().GetContainer()
@@ -223,12 +232,35 @@ func (s *Server) toTask(
 	}
 	if len(legacy) > 0 {
 		req.Name = cmp.Or(name, "task-"+spec.NewID()[:6])
-		if err := s.c.Link(ctx, req.GetSpec(), req.GetName(), req.GetNetworks()); err != nil {
+		if err := s.link(ctx, e, req); err != nil {
 			return nil, badInput(err)
 		}
 	}
 	req.Spec.Links = append(req.Spec.Links, others...)
 	return req, nil
+}
+
+// link gives a new container the variables of its links. A container of this node comes before a service of its name.
+func (s *Server) link(ctx context.Context, e engine, req *shoalv1.CreateTaskRequest) error {
+	kept, err := e.keepsToNode(ctx)
+	if err != nil {
+		return err
+	}
+	named := slices.Clone(req.GetSpec().GetLinks())
+	for i, l := range named {
+		target, alias := spec.ParseLink(l)
+		c, err := s.container(ctx, target)
+		if err == nil && c.GetNode() == e.id() {
+			req.Spec.Links[i] = c.GetId() + ":" + alias
+		} else if err != nil && kept {
+			if _, noService := s.service(ctx, target); noService != nil {
+				return status(http.StatusBadRequest, "link %s: %v", l, err)
+			}
+		}
+	}
+	err = e.Link(ctx, req.GetSpec(), req.GetName(), req.GetNetworks())
+	req.Spec.Links = named // a link outlasts the removal of its target
+	return err
 }
 
 // nameTaken gives the error about a name that another container has Docker's words.

@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/docker/internal/containers"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // A container's node answers for it, so a worker can, and so does a manager without its quorum. A call that changes
@@ -30,9 +31,9 @@ const (
 	lookEvery  = 40 * time.Millisecond
 )
 
-// local asks a node for its containers; "" is this node. ref is as in shoalv1.LocalTasksRequest.
-func (s *Server) local(ctx context.Context, node, ref string) ([]containers.Container, error) {
-	resp, err := s.c.Node.LocalTasks(ctx, client.ForNode(&shoalv1.LocalTasksRequest{Ref: ref}, node))
+// containersOf asks a node for its containers; "" is this node. ref is as in shoalv1.LocalTasksRequest.
+func containersOf(ctx context.Context, c *client.Client, node, ref string) ([]containers.Container, error) {
+	resp, err := c.Node.LocalTasks(ctx, client.ForNode(&shoalv1.LocalTasksRequest{Ref: ref}, node))
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +78,10 @@ func (s *Server) networksOf(ctx context.Context, nets docker.Networks, all ...co
 // container finds a container as Docker's users name them. A manager finds those of other nodes, too.
 func (s *Server) container(ctx context.Context, ref string) (containers.Container, error) {
 	ref = strings.TrimPrefix(ref, "/")
-	c, err := s.find(ctx, ref)
+	c, err := s.find(ctx, spec.ShortID(ref))
+	if own, ok := errors.AsType[*statusError](err); ok {
+		return c, own
+	}
 	return c, absent(err, "No such container: %s", ref)
 }
 
@@ -85,7 +89,7 @@ func (s *Server) find(ctx context.Context, ref string) (none containers.Containe
 	if ref == "" {
 		return none, client.ErrNotFound
 	}
-	own, err := s.local(ctx, "", ref)
+	own, err := containersOf(ctx, s.c, "", ref)
 	if c, ok := containers.Exactly(own, ref); ok || err != nil {
 		return c, err
 	}
@@ -96,22 +100,13 @@ func (s *Server) find(ctx context.Context, ref string) (none containers.Containe
 	if !isManager(m) {
 		return containers.Pick(own, ref)
 	}
-	t, err := s.c.Task(ctx, ref)
-	if err != nil {
-		if c, other := containers.Pick(own, ref); other == nil && client.IsRetryable(err) {
-			return c, nil
-		}
-		return none, err
-	}
-	if t.GetNode() != "" {
-		ctx, cancel := context.WithTimeout(ctx, askTime)
-		defer cancel()
-		theirs, _ := s.local(ctx, t.GetNode(), t.GetId())
-		if c, ok := containers.Exactly(theirs, t.GetId()); ok {
+	c, err := s.engineOf(m).remote(ctx, ref)
+	if errors.Is(err, client.ErrNotFound) || client.IsRetryable(err) {
+		if c, other := containers.Pick(own, ref); other == nil {
 			return c, nil
 		}
 	}
-	return containers.OfRecord(t), nil
+	return c, err
 }
 
 // errGone is the end of a wait for a container that no longer exists.
@@ -121,7 +116,7 @@ var errGone = status(http.StatusNotFound, "the container was removed")
 func (s *Server) again(ctx context.Context, c containers.Container) (containers.Container, error) {
 	asking, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
-	all, err := s.local(asking, c.GetNode(), c.GetId())
+	all, err := containersOf(asking, s.c, c.GetNode(), c.GetId())
 	if now, ok := containers.Exactly(all, c.GetId()); ok {
 		return now, nil
 	}

@@ -34,7 +34,10 @@ func (s *Server) images(ctx context.Context) (imageSet, error) {
 		return nil, err
 	}
 	var out imageSet
-	byID := map[string]*nodeImage{}
+	byID, tagged := map[string]*nodeImage{}, map[string]bool{}
+	for _, named := range resp.Msg.GetImages() {
+		tagged[named.GetDigest()] = tagged[named.GetDigest()] || len(tags(named)) > 0
+	}
 	for _, named := range resp.Msg.GetImages() {
 		i := byID[named.GetDigest()]
 		if i == nil {
@@ -46,7 +49,8 @@ func (s *Server) images(ctx context.Context) (imageSet, error) {
 		// The node makes up a name for an image that has none.
 		repository := withoutTag(named.GetName())
 		nameless := len(tags(named)) == 0 && (repository == "commit" || repository == "import")
-		if pinned := repository + "@" + i.id; !nameless && !slices.Contains(i.digests, pinned) {
+		unlisted := named.GetLocal() && tagged[i.id] // a digest tells tools to look for it in a registry
+		if pinned := repository + "@" + i.id; !nameless && !unlisted && !slices.Contains(i.digests, pinned) {
 			i.digests = append(i.digests, pinned)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/container"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -51,24 +50,27 @@ func (s *Server) toStop(r *http.Request) (c containers.Container, how *shoalv1.S
 	return c, how, err
 }
 
-// change has the managers stop or start a container: one of the two requests is set. A worker may ask that of its
-// own containers only.
+// change has the managers stop or start a container: one of the two requests is set. Workers of all versions may ask
+// that of their own containers.
 func (s *Server) change(ctx context.Context, stop *shoalv1.StopTaskRequest, start *shoalv1.StartTaskRequest) error {
 	m, err := s.info(ctx)
-	req := &shoalv1.ChangeOwnTaskRequest{Node: m.GetNode().GetId(), Change: &shoalv1.ChangeOwnTaskRequest_Stop{Stop: stop}}
-	switch {
+	switch e := s.engineOf(m); {
 	case err != nil:
-	case controls(m) && stop != nil:
-		err = s.c.StopTask(ctx, stop)
-	case controls(m):
-		_, err = s.c.StartTask(ctx, start)
+	case stop != nil:
+		err = e.StopTask(ctx, stop)
 	default:
-		if start != nil {
-			req.Change = &shoalv1.ChangeOwnTaskRequest_Start{Start: start}
-		}
-		_, err = s.c.Control.ChangeOwnTask(ctx, connect.NewRequest(req))
+		_, err = e.StartTask(ctx, start)
 	}
 	return err
+}
+
+// update has the managers change a container's settings.
+func (s *Server) update(ctx context.Context, req *shoalv1.UpdateTaskRequest) error {
+	e, err := s.engine(ctx)
+	if err != nil {
+		return err
+	}
+	return e.UpdateTask(ctx, req)
 }
 
 // stop returns when a container has ended, and others can have its ports.
@@ -227,7 +229,11 @@ func (s *Server) containerRename(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := s.c.RenameTask(ctx, c.GetId(), name); err != nil {
+	e, err := s.engine(ctx)
+	if err != nil {
+		return err
+	}
+	if err := e.RenameTask(ctx, c.GetId(), name); err != nil {
 		return s.nameTaken(ctx, err, name)
 	}
 	return noContent(w, s.shows(ctx, c, func(now containers.Container) bool {
@@ -297,7 +303,7 @@ func (s *Server) unlink(ctx context.Context, link string) error {
 	if err != nil {
 		return err
 	}
-	if err := s.c.UpdateTask(ctx, &shoalv1.UpdateTaskRequest{Ref: c.GetId(), Unlink: alias}); err != nil {
+	if err := s.update(ctx, &shoalv1.UpdateTaskRequest{Ref: c.GetId(), Unlink: alias}); err != nil {
 		return err
 	}
 	return s.shows(ctx, c, func(now containers.Container) bool {

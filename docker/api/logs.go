@@ -2,7 +2,6 @@ package api
 
 import (
 	"encoding/binary"
-	"fmt"
 	"math"
 	"net/http"
 	"strconv"
@@ -10,8 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -61,10 +62,13 @@ type output struct {
 	opt     client.LogOptions
 	service bool // lines tell which task of which service they are of
 	tty     bool
+
+	options map[string]string // of the log driver
+	details map[string]string // by task ID
 }
 
 func (s *Server) output(w http.ResponseWriter, r *http.Request) (*output, error) {
-	o := &output{w: w, r: r, opt: client.LogOptions{Follow: flag(r, "follow")}}
+	o := &output{w: w, r: r, opt: client.LogOptions{Follow: flag(r, "follow")}, details: map[string]string{}}
 	if !flag(r, "stdout") && !flag(r, "stderr") {
 		return nil, status(http.StatusBadRequest, "Bad parameters: you must choose at least one stream")
 	}
@@ -109,8 +113,8 @@ func (o *output) line(t *shoalv1.Task, m *shoalv1.LogsResponse) {
 	if flag(o.r, "timestamps") {
 		b.WriteString(time.Unix(0, m.AtNs).UTC().Format("2006-01-02T15:04:05.000000000Z") + " ")
 	}
-	if o.service && flag(o.r, "details") {
-		fmt.Fprintf(&b, "com.docker.swarm.node.id=%s,com.docker.swarm.service.id=%s,com.docker.swarm.task.id=%s ", t.Node, t.Service, t.Id)
+	if flag(o.r, "details") {
+		b.WriteString(o.detailsOf(t))
 	}
 	b.Write(m.Line)
 	b.WriteByte('\n')
@@ -125,6 +129,30 @@ func (o *output) line(t *shoalv1.Task, m *shoalv1.LogsResponse) {
 			o.err = http.NewResponseController(o.w).Flush()
 		}
 	}
+}
+
+// detailsOf returns what goes before each line of a task, if the client has asked for details.
+func (o *output) detailsOf(wire *shoalv1.Task) string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if text, known := o.details[wire.GetId()]; known {
+		return text
+	}
+	t, _ := api.ToTask(wire) // its labels and variables are there in any case
+	all := docker.LogDetails(t, o.options)
+	if o.service {
+		all = append([]string{"com.docker.swarm.node.id=" + t.Node, "com.docker.swarm.service.id=" + t.Service,
+			"com.docker.swarm.task.id=" + t.ID}, all...)
+	}
+	if o.details[t.ID] = strings.Join(all, ","); len(all) > 0 {
+		o.details[t.ID] += " "
+	}
+	return o.details[t.ID]
+}
+
+// optionsOf returns the log options of a service, which may be nil.
+func optionsOf(v *shoalv1.Service) map[string]string {
+	return spec.ServiceSpec{Docker: v.GetSpec().GetDocker()}.DetailOptions()
 }
 
 // end tells the client why its logs end early, if they do. It returns err.
@@ -154,7 +182,7 @@ func (s *Server) serviceLogs(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	o.service, o.tty = true, v.GetSpec().GetTask().GetTty()
+	o.service, o.tty, o.options = true, v.GetSpec().GetTask().GetTty(), optionsOf(v)
 	if err := o.begin(); err != nil {
 		return err
 	}
@@ -170,7 +198,8 @@ func (s *Server) taskLogs(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	o.service, o.tty = true, t.GetSpec().GetTty()
+	v, _ := s.service(r.Context(), t.GetService()) // a single task has none
+	o.service, o.tty, o.options = true, t.GetSpec().GetTty(), optionsOf(v)
 	if err := o.begin(); err != nil {
 		return err
 	}
@@ -188,6 +217,9 @@ func (s *Server) containerLogs(w http.ResponseWriter, r *http.Request) error {
 	}
 	if t.GetSpec().GetLog().GetDriver() == spec.LogNone {
 		return status(http.StatusNotImplemented, "configured logging driver does not support reading")
+	}
+	if o.options = t.Life.GetLogOptions(); t.Posted().HostConfig != nil {
+		o.options = t.Posted().HostConfig.LogConfig.Config
 	}
 	o.tty, o.opt.Follow = t.GetSpec().GetTty(), o.opt.Follow && t.Active()
 	if err := o.begin(); err != nil {

@@ -22,8 +22,22 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// nodeNetworks returns the networks that this node shows: on a manager those of the cluster, otherwise those that
-// are on the node.
+// ingressNetwork is the name and the ID of a swarm's network for published ports. Shoal needs none, but tools look for it.
+const ingressNetwork = "ingress"
+
+// ownBridges returns a worker's bridges, as far as the managers answer.
+func (e engine) ownBridges(ctx context.Context) docker.Networks {
+	if !e.ownsNames() || e.readOnly {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	list, _, _ := e.Networks(ctx)
+	return docker.NetworksOf(list)
+}
+
+// nodeNetworks returns the networks that this node shows: on a manager those of the cluster, otherwise its bridges
+// and those that are in use on it.
 func (s *Server) nodeNetworks(ctx context.Context) (all []*shoalv1.Network, err error) {
 	m, err := s.info(ctx)
 	if err != nil {
@@ -33,7 +47,10 @@ func (s *Server) nodeNetworks(ctx context.Context) (all []*shoalv1.Network, err 
 		all, _, err = s.c.Networks(ctx)
 	} else {
 		var nets docker.Networks
-		_, nets, err = s.here(ctx, false)
+		if _, nets, err = s.here(ctx, false); err != nil {
+			return nil, err
+		}
+		maps.Copy(nets, s.engineOf(m).ownBridges(ctx))
 		all = slices.Collect(maps.Values(nets))
 	}
 	all = slices.DeleteFunc(all, func(n *shoalv1.Network) bool {
@@ -62,6 +79,9 @@ func (s *Server) nodeNetworks(ctx context.Context) (all []*shoalv1.Network, err 
 		n.Id, n.Name, n.Driver = name, name, driver
 		all = append(all, n)
 	}
+	if localState(m) == swarm.LocalNodeStateActive && has(ingressNetwork) < 0 {
+		all = append(all, &shoalv1.Network{Id: ingressNetwork, Name: ingressNetwork, Driver: spec.DriverOverlay, Unattachable: true})
+	}
 	if m.GetSolo() { // which has no networks of a cluster
 		all = slices.DeleteFunc(all, func(n *shoalv1.Network) bool { return n.GetName() == spec.DefaultNetwork })
 	}
@@ -77,6 +97,7 @@ func (s *Server) shownNetwork(ctx context.Context, ref string) (*shoalv1.Network
 	}
 	for _, is := range []func(*shoalv1.Network) bool{
 		func(n *shoalv1.Network) bool { return n.GetId() == ref },
+		func(n *shoalv1.Network) bool { return n.GetName() == ref && n.GetNode() != "" }, // an overlay may have its name
 		func(n *shoalv1.Network) bool { return n.GetName() == ref },
 		func(n *shoalv1.Network) bool { return spec.IsID(n.GetId()) && strings.HasPrefix(n.GetId(), ref) },
 	} {
@@ -90,11 +111,29 @@ func (s *Server) shownNetwork(ctx context.Context, ref string) (*shoalv1.Network
 	return nil, status(http.StatusNotFound, "network %s not found", ref)
 }
 
-// network finds a network of the cluster.
-func (s *Server) network(ctx context.Context, ref string) (*shoalv1.Network, error) {
-	ns, _, err := s.c.Networks(ctx, ref)
+// networkOf returns the ID of a node's bridge that has a name, which comes first for that node's containers. It returns
+// other refs unchanged.
+func (e engine) networkOf(ctx context.Context, node, ref string) (string, error) {
+	if !e.ownsNames() || slices.Contains([]string{spec.DefaultNetwork, spec.HostNetwork, spec.NoneNetwork}, ref) {
+		return ref, nil
+	}
+	all, _, err := e.Networks(ctx)
+	if i := slices.IndexFunc(all, func(n *shoalv1.Network) bool { return n.GetNode() == node && n.GetName() == ref }); i >= 0 {
+		return all[i].GetId(), nil
+	}
+	return ref, err
+}
+
+// network finds a network of the cluster. Of several nodes' bridges with one name, it finds this node's.
+func (e engine) network(ctx context.Context, ref string) (*shoalv1.Network, error) {
+	ns, _, err := e.Networks(ctx, ref)
+	if err != nil {
+		if own, _ := e.networkOf(ctx, e.id(), ref); own != ref {
+			ns, _, err = e.Networks(ctx, own)
+		}
+	}
 	if ref == containers.Bridge && isStatus(err, http.StatusNotFound) {
-		ns, _, err = s.c.Networks(ctx, spec.DefaultNetwork)
+		ns, _, err = e.Networks(ctx, spec.DefaultNetwork)
 	}
 	if err != nil {
 		return nil, absent(err, "network %s not found", ref)
@@ -117,10 +156,16 @@ func kindOf(n *shoalv1.Network) string {
 	return "custom"
 }
 
-// inspectNetwork returns a network without its containers. In Docker only networks of a swarm are attachable.
+// inspectNetwork returns a network without its containers, and as it was asked for.
 func inspectNetwork(n *shoalv1.Network) (network.Inspect, error) {
 	d, err := docker.NetworkInspect(n, nil)
-	d.Attachable = d.Attachable && (n.GetDriver() == spec.DriverOverlay || spec.OnLAN(n.GetDriver()))
+	d.Attachable, d.Ingress = docker.Attachable(n), n.GetId() == ingressNetwork
+	if asked := n.GetAsked().GetOptions(); err == nil {
+		if _, short := asked[spec.OptMTU]; short {
+			delete(d.Options, spec.OptMTUDocker)
+		}
+		maps.Copy(d.Options, asked)
+	}
 	return d, err
 }
 
@@ -162,12 +207,15 @@ func (s *Server) networkList(w http.ResponseWriter, r *http.Request) error {
 // used are the networks that something is on.
 func (s *Server) used(ctx context.Context) (map[string]bool, error) {
 	if m, err := s.info(ctx); err != nil || !controls(m) {
-		nets, err := s.nodeNetworks(ctx) // a worker has those that are in use
+		resp, err := s.c.Node.LocalTasks(ctx, connect.NewRequest(&shoalv1.LocalTasksRequest{})) // a worker is told of those in use
+		if err != nil {
+			return nil, err
+		}
 		out := map[string]bool{}
-		for _, n := range nets {
+		for _, n := range resp.Msg.GetNetworks() {
 			out[n.GetId()] = true
 		}
-		return out, err
+		return out, nil
 	}
 	tasks, err := s.c.Tasks(ctx, &shoalv1.ListTasksRequest{})
 	if err != nil {
@@ -215,7 +263,8 @@ func (s *Server) networkInspect(w http.ResponseWriter, r *http.Request) error {
 			continue
 		}
 		shown, err := c.Inspect(nets)
-		if e := shown.NetworkSettings.Networks[n.GetName()]; err == nil && e != nil {
+		e := shown.NetworkSettings.Networks[n.GetName()]
+		if err == nil && e != nil && (e.NetworkID == n.GetId() || builtIn(n)) {
 			d.Containers[c.GetId()] = network.EndpointResource{
 				Name: c.GetName(), EndpointID: e.EndpointID, MacAddress: e.MacAddress,
 				IPv4Address: netip.PrefixFrom(e.IPAddress, e.IPPrefixLen),
@@ -238,30 +287,7 @@ func (s *Server) networkCreate(w http.ResponseWriter, r *http.Request) error {
 	if req.GetName() == containers.Bridge {
 		return status(http.StatusForbidden, "operation is not permitted on predefined %s network", req.GetName())
 	}
-	var m *shoalv1.InfoResponse
-	create := s.c.CreateNetwork
-	switch {
-	case req.GetConfigOnly(): // which a worker may create, too
-		create = s.c.CreateNetworkConfig
-		if m, err = s.info(r.Context()); err == nil && (localState(m) != swarm.LocalNodeStateActive || isManager(m)) {
-			_, err = s.ownCluster(r.Context())
-		}
-	case spec.OnLAN(req.GetDriver()) && in.Scope != "swarm":
-		_, err = s.ownCluster(r.Context())
-	case req.GetDriver() != spec.DriverBridge:
-		err = s.needManager(r.Context())
-	default:
-		m, err = s.ownCluster(r.Context())
-		req.Node = m.GetNode().GetId() // as in Docker, it is this engine's
-	}
-	if err != nil {
-		return err
-	}
-	_, warnings := docker.FitNetwork(in)
-	if len(req.IpamOptions) > 0 && !s.atLevel(r.Context(), spec.LevelTeams) {
-		req.IpamOptions = nil
-	}
-	n, err := create(r.Context(), req)
+	n, err := s.createNetwork(r.Context(), in, req)
 	if err != nil {
 		if code, _ := statusOf(err); code == http.StatusConflict {
 			return status(code, "network with name %s already exists", in.Name)
@@ -269,15 +295,46 @@ func (s *Server) networkCreate(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	s.recordBridge(r.Context(), n, "create")
-	switch {
-	case req.GetDriver() == spec.DriverOverlay && !in.Attachable:
-		warnings = append(warnings, "the network is attachable, unlike in a swarm: 'shoal net create --attachable=false' "+
-			"keeps the containers of workers out")
-	case req.GetDriver() == spec.DriverBridge && in.Scope == "swarm":
+	_, warnings := docker.FitNetwork(in)
+	if req.GetDriver() == spec.DriverBridge && in.Scope == "swarm" {
 		warnings = append(warnings, "a bridge network is on this node only, and so are its services: use the driver overlay "+
 			"for all nodes")
 	}
 	return answer(w, http.StatusCreated, network.CreateResponse{ID: n.Id, Warning: strings.Join(warnings, "; ")})
+}
+
+// createNetwork creates a network, if this node may.
+func (s *Server) createNetwork(ctx context.Context, in network.CreateRequest, req *shoalv1.CreateNetworkRequest) (*shoalv1.Network, error) {
+	m, err := s.info(ctx)
+	onWorker := localState(m) == swarm.LocalNodeStateActive && !isManager(m)
+	ofEngine := req.GetConfigOnly() || spec.OnLAN(req.GetDriver()) && in.Scope != "swarm"
+	switch {
+	case err != nil:
+		return nil, err
+	case req.GetConfigOnly() && onWorker:
+		return s.c.CreateNetworkConfig(ctx, req)
+	case req.GetDriver() != spec.DriverBridge && (onWorker || !ofEngine):
+		if err := s.needManager(ctx); err != nil {
+			return nil, err
+		}
+	}
+	e, err := s.engine(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if e.info.GetClusterLevel() < spec.LevelTeams {
+		req.IpamOptions = nil
+	}
+	if req.GetConfigOnly() {
+		return e.CreateNetworkConfig(ctx, req)
+	}
+	if req.GetDriver() == spec.DriverBridge {
+		req.Node = e.id() // as in Docker, it is this engine's
+	}
+	if e.ownsNames() {
+		req.Engine, req.Asked = e.id(), docker.Asked(in)
+	}
+	return e.CreateNetwork(ctx, req)
 }
 
 // recordBridge adds an event of a network that is only this node's. The managers have those of the others.
@@ -298,9 +355,6 @@ func (s *Server) networkRemove(w http.ResponseWriter, r *http.Request) error {
 	if builtIn(n) {
 		return status(http.StatusForbidden, "%s is a pre-defined network and cannot be removed", n.GetName())
 	}
-	if _, err := s.ownCluster(r.Context()); err != nil {
-		return err
-	}
 	err = s.removeNetwork(r.Context(), n)
 	if n.GetDriver() == spec.DriverBridge && isStatus(err, http.StatusBadRequest) {
 		return status(http.StatusForbidden, "network %s has active endpoints: %s", n.GetName(), message(err))
@@ -309,11 +363,18 @@ func (s *Server) networkRemove(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) removeNetwork(ctx context.Context, n *shoalv1.Network) error {
+	e, err := s.engine(ctx)
+	if err == nil && !controls(e.info) && n.GetNode() == "" {
+		err = s.needManager(ctx)
+	}
+	if err != nil {
+		return err
+	}
 	req := &shoalv1.RemoveNetworkRequest{Ref: n.GetId()}
 	for node := range n.GetConfigs() { // it has only this node's
 		req.Node = node
 	}
-	_, err := s.c.Control.RemoveNetwork(ctx, connect.NewRequest(req))
+	_, err = e.Control.RemoveNetwork(ctx, connect.NewRequest(req))
 	if err == nil {
 		s.recordBridge(ctx, n, "destroy")
 	}

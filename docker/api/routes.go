@@ -14,7 +14,7 @@ const noPlugins = "managed plugins can't be installed: run a volume plugin as a 
 // routes are all that is answered. What Docker has beyond them is answered by 501, and says
 // what there is instead.
 func (s *Server) routes() map[string]handler {
-	m := s.managers
+	m, changing := s.managers, s.changing
 	out := map[string]handler{
 		"/_ping":       s.ping,
 		"GET /version": s.versionInfo,
@@ -39,8 +39,8 @@ func (s *Server) routes() map[string]handler {
 		"POST /networks/prune":            s.networkPrune,
 		"GET /networks/{ref}":             s.networkInspect,
 		"DELETE /networks/{ref}":          s.networkRemove,
-		"POST /networks/{ref}/connect":    s.networkConnect,
-		"POST /networks/{ref}/disconnect": s.networkDisconnect,
+		"POST /networks/{ref}/connect":    changing("connect", s.networkConnect),
+		"POST /networks/{ref}/disconnect": changing("disconnect", s.networkDisconnect),
 
 		"GET /swarm":              m(s.swarmInspect),
 		"POST /swarm/init":        outlasting(s.handle(s.swarmInit)),
@@ -59,14 +59,14 @@ func (s *Server) routes() map[string]handler {
 		"GET /containers/{ref}/top":      s.containerTop,
 		"GET /containers/{ref}/stats":    s.containerStats,
 		"GET /containers/{ref}/archive":  s.archive, // and HEAD
-		"PUT /containers/{ref}/archive":  s.archive,
-		"POST /containers/{ref}/stop":    s.containerStop,
-		"POST /containers/{ref}/kill":    s.containerKill,
-		"POST /containers/{ref}/start":   s.containerStart,
-		"POST /containers/{ref}/restart": s.containerRestart,
-		"POST /containers/{ref}/rename":  s.containerRename,
+		"PUT /containers/{ref}/archive":  changing("copy", s.archive),
+		"POST /containers/{ref}/stop":    changing("stop", s.containerStop),
+		"POST /containers/{ref}/kill":    changing("kill", s.containerKill),
+		"POST /containers/{ref}/start":   changing("start", s.containerStart),
+		"POST /containers/{ref}/restart": changing("restart", s.containerRestart),
+		"POST /containers/{ref}/rename":  changing("rename", s.containerRename),
 		"POST /containers/{ref}/wait":    s.containerWait,
-		"DELETE /containers/{ref...}":    s.containerRemove,
+		"DELETE /containers/{ref...}":    changing("remove", s.containerRemove),
 		"POST /containers/{ref}/exec":    s.execCreate,
 		"POST /exec/{id}/start":          s.execStart,
 		"POST /exec/{id}/resize":         s.execResize,
@@ -92,9 +92,9 @@ func (s *Server) routes() map[string]handler {
 
 		"POST /containers/{ref}/attach":   s.attach,
 		"POST /containers/{ref}/resize":   s.containerResize,
-		"POST /containers/{ref}/pause":    s.containerPause,
-		"POST /containers/{ref}/unpause":  s.containerUnpause,
-		"POST /containers/{ref}/update":   s.containerUpdate,
+		"POST /containers/{ref}/pause":    changing("pause", s.containerPause),
+		"POST /containers/{ref}/unpause":  changing("unpause", s.containerUnpause),
+		"POST /containers/{ref}/update":   changing("update", s.containerUpdate),
 		"GET /containers/{ref}/changes":   s.containerChanges,
 		"GET /containers/{ref}/export":    s.containerExport,
 		"POST /commit":                    s.commit,

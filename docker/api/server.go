@@ -126,9 +126,13 @@ func (s *Server) handle(h handler) http.HandlerFunc {
 type tracked struct {
 	http.ResponseWriter
 	begun bool
+	code  int // that was set
 }
 
-func (t *tracked) WriteHeader(code int) { t.begun = true; t.ResponseWriter.WriteHeader(code) }
+func (t *tracked) WriteHeader(code int) {
+	t.begun, t.code = true, code
+	t.ResponseWriter.WriteHeader(code)
+}
 func (t *tracked) Write(b []byte) (int, error) {
 	t.begun = true
 	return t.ResponseWriter.Write(b)

@@ -123,7 +123,11 @@ func (s *Server) named(ctx context.Context, in *swarm.ServiceSpec) (warnings []s
 	for i, a := range in.TaskTemplate.Networks {
 		n := found[a.Target]
 		if n == nil {
-			if n, err = s.network(ctx, a.Target); err != nil {
+			m, err := s.info(ctx)
+			if err != nil {
+				return nil, err
+			}
+			if n, err = s.engineOf(m).network(ctx, a.Target); err != nil {
 				return nil, err
 			}
 		}
@@ -393,6 +397,12 @@ func (s *Server) around(ctx context.Context) (map[string]*shoalv1.Service, clien
 // task finds a task of a service, by its ID or the beginning of it, or its name.
 func (s *Server) task(ctx context.Context, ref string) (*shoalv1.Task, error) {
 	ts, err := s.c.Tasks(ctx, &shoalv1.ListTasksRequest{Refs: []string{ref}, All: true})
+	// 'docker inspect' tries tasks last. It must not find a single container there that its name doesn't mean on this node.
+	if isStatus(err, http.StatusBadRequest) || len(ts) == 1 && ts[0].GetService() == "" && ts[0].GetId() != ref {
+		if _, hidden := s.container(ctx, ref); isStatus(hidden, http.StatusNotFound) {
+			ts, err = nil, nil
+		}
+	}
 	if err != nil || len(ts) != 1 {
 		return nil, cmp.Or(absent(err, "task %s not found", ref), status(http.StatusNotFound, "task %s not found", ref))
 	}

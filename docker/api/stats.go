@@ -75,6 +75,9 @@ func usage(t *shoalv1.StatsResponse_Task, since time.Duration) container.StatsRe
 	if t.GetNodeCpuNs() == 0 { // a node of an older version
 		out.CPUStats.SystemUsage = uint64(since.Nanoseconds()) * uint64(out.CPUStats.OnlineCPUs)
 	}
+	out.CPUStats.ThrottlingData = container.ThrottlingData{
+		Periods: t.GetCpuPeriods(), ThrottledPeriods: t.GetThrottledPeriods(), ThrottledTime: t.GetThrottledNs(),
+	}
 	out.CPUStats.CPUUsage = container.CPUUsage{TotalUsage: t.GetCpuNs(), UsageInUsermode: t.UserNs, UsageInKernelmode: t.KernelNs}
 	return out
 }

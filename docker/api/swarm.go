@@ -8,12 +8,14 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
@@ -96,6 +98,9 @@ func (s *Server) swarmInit(w http.ResponseWriter, r *http.Request) error {
 	for _, p := range in.DefaultAddrPool {
 		req.AddressPools = append(req.AddressPools, p.String())
 	}
+	if m, err := s.info(r.Context()); err == nil && req.GetForceNewCluster() && s.engineOf(m).managesAlone(r.Context(), req.GetAdvertiseAddr()) {
+		return ok(w, m.GetNode().GetId()) // there are no others to leave behind
+	}
 	resp, err := s.c.Local.Init(r.Context(), connect.NewRequest(req))
 	if err != nil {
 		return already(err)
@@ -109,6 +114,22 @@ func (s *Server) swarmInit(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return ok(w, resp.Msg.Node.GetId())
+}
+
+// managesAlone reports whether this node is the only manager, works, and has the address that a request asks for.
+func (e engine) managesAlone(ctx context.Context, addr string) bool {
+	if !isManager(e.info) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	nodes, _, _ := e.Nodes(ctx)
+	nodes = slices.DeleteFunc(nodes, func(n *shoalv1.NodeInfo) bool { return n.GetRole() != spec.RoleManager })
+	if len(nodes) != 1 || nodes[0].GetId() != e.id() {
+		return false
+	}
+	outer, _, _ := net.SplitHostPort(api.OuterAddr(nodes[0]))
+	return net.ParseIP(addr) == nil || addr == outer
 }
 
 // controlAddrs takes the ports off the addresses of init and join, and returns the control port that they ask for.

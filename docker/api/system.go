@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"runtime"
@@ -18,8 +17,6 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
-	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/images/registryauth"
 	"github.com/shoalnet/shoal/internal/kernel/machine"
 	"github.com/shoalnet/shoal/spec"
@@ -75,32 +72,6 @@ func (s *Server) needManager(ctx context.Context) error {
 		return status(http.StatusServiceUnavailable, `Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.`)
 	}
 	return status(http.StatusServiceUnavailable, "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.")
-}
-
-// ownCluster returns this node once it can create containers and networks. A node in no cluster gets ready for that.
-func (s *Server) ownCluster(ctx context.Context) (*shoalv1.InfoResponse, error) {
-	for end := time.Now().Add(showTime); ; {
-		m, err := s.info(ctx)
-		switch state := localState(m); {
-		case err != nil:
-			return nil, err
-		case controls(m) && (m.GetClusterLevel() > 0 || time.Now().After(end)): // it has its first assignment
-			return m, nil
-		case state == swarm.LocalNodeStateInactive && !m.GetSolo():
-			s.alone.Lock()
-			_, err = s.c.Local.Init(ctx, connect.NewRequest(&shoalv1.InitRequest{Solo: true}))
-			s.alone.Unlock()
-		case state == swarm.LocalNodeStateActive && !isManager(m):
-			err = status(http.StatusServiceUnavailable, "This node is not a swarm manager. A manager creates Shoal's "+
-				"containers and networks, also those of 'docker run': run this command on a manager node, or "+
-				"%s there for a container on this node.", advice.RunOnNode.For(m.GetNode().GetName()))
-		case state == swarm.LocalNodeStateLocked || time.Now().After(end):
-			err = s.needManager(ctx)
-		}
-		if err != nil || !sleep.For(ctx, firstLook) {
-			return nil, cmp.Or(err, ctx.Err())
-		}
-	}
 }
 
 // login tries a login at its registry. The client keeps it.
@@ -169,7 +140,7 @@ func (s *Server) systemInfo(w http.ResponseWriter, r *http.Request) error {
 		out.Labels = append(out.Labels, k+"="+v)
 	}
 	slices.Sort(out.Labels)
-	own, _ := s.local(ctx, "", "")
+	own, _ := containersOf(ctx, s.c, "", "")
 	for _, c := range own {
 		out.Containers++
 		switch {

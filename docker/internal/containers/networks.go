@@ -54,7 +54,7 @@ func exposed(t spec.Task) (out []network.Port) {
 func (c Container) networkSettings(t spec.Task, posted Posted, nets docker.Networks) (out NetworkSettings) {
 	out.Ports, out.Networks = network.PortMap{}, map[string]*network.EndpointSettings{}
 	for _, a := range t.Attachments {
-		if a.Leaving != 0 {
+		if a.Leaving != 0 || t.Spec.NetworkOf != "" { // it has no network of its own
 			continue
 		}
 		name, e := c.endpoint(t, a, posted, nets)

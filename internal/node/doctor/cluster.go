@@ -28,6 +28,7 @@ type Cluster struct {
 	Services []*shoalv1.Service
 	Tasks    []*shoalv1.Task
 	Volumes  *shoalv1.ListVolumesResponse // nil: the leader doesn't say
+	Settings *shoalv1.ShowClusterResponse // the same
 }
 
 // AskLeader returns what the leader knows of the node with an ID. With full, it also asks for all lists.
@@ -76,8 +77,13 @@ func (c *Cluster) list(ctx context.Context, leader shoalv1connect.ControlClient)
 	}
 	c.HasAll, c.Networks, c.Services, c.Tasks = true, nets.Msg.Networks, svcs.Msg.Services, tasks.Msg.Tasks
 	volumes, err := leader.ListVolumes(ctx, connect.NewRequest(&shoalv1.ListVolumesRequest{}))
+	if err != nil {
+		return err
+	}
+	c.Volumes = volumes.Msg
+	settings, err := leader.ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
 	if err == nil {
-		c.Volumes = volumes.Msg
+		c.Settings = settings.Msg
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // unlockKeyText precedes an unlock key.
@@ -30,6 +31,7 @@ func updateCmd(c *cli.Env) *cobra.Command {
 	var wait time.Duration
 	var history int64
 	var interval uint64
+	var scope string
 	cmd := &cobra.Command{
 		Use: "update", Short: "Change the cluster's settings", Args: cli.Exactly(0),
 		Long: `Update changes the settings that its flags name. For a change of autolock the managers
@@ -43,10 +45,14 @@ With --mesh the nodes move into the mesh one after the other, and the command wa
 last. Each first checks that it reaches all others there. Tasks continue.`,
 		Example: "  shoal cluster update --autolock\n  shoal cluster update --autolock=false\n" +
 			"  shoal cluster update --encrypt\n  shoal cluster update --mesh\n  shoal cluster update --plain-tcp\n" +
-			"  shoal cluster update --task-history-limit 2",
+			"  shoal cluster update --container-scope node\n  shoal cluster update --task-history-limit 2",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, changed := cmd.Context(), cmd.Flags().Changed
-			settings := changed("task-history-limit") || changed("snapshot-interval") || changed("plain-tcp") || changed("mesh-isolation")
+			settings := changed("task-history-limit") || changed("snapshot-interval") || changed("plain-tcp") || changed("mesh-isolation") ||
+				changed("container-scope")
+			if err := spec.ValidateContainerScope(scope); err != nil {
+				return cli.UsageError(cmd, err)
+			}
 			switch {
 			case changed("mesh") && !mesh:
 				return cli.UsageError(cmd, errMeshStays)
@@ -82,6 +88,9 @@ last. Each first checks that it reaches all others there. Tasks continue.`,
 				if changed("mesh-isolation") {
 					req.MeshIsolation = &isolation
 				}
+				if changed("container-scope") {
+					req.ContainerScope = scope
+				}
 				if _, err := c.Control().UpdateCluster(ctx, connect.NewRequest(req)); err != nil {
 					return err
 				}
@@ -103,6 +112,8 @@ last. Each first checks that it reaches all others there. Tasks continue.`,
 	f.BoolVar(&isolation, "mesh-isolation", false, "let tasks reach only published ports at other nodes' addresses in the mesh; on in a new mesh")
 	f.BoolVar(&encrypt, "encrypt", false, "encrypt the traffic of all overlay networks between nodes")
 	f.BoolVar(&plainTCP, "plain-tcp", false, "let busy TCP connections leave VXLAN where cards don't offload it; on in new clusters")
+	f.StringVar(&scope, "container-scope", spec.ScopeCluster,
+		"where a manager's Docker socket looks for a container's name: node, as in Docker, or cluster")
 	f.BoolVarP(&detach, "detach", "d", false, "with --encrypt: return immediately instead of waiting for the nodes")
 	f.DurationVar(&wait, "timeout", client.EncryptWait, "with --encrypt: how long to wait")
 	f.Int64Var(&history, "task-history-limit", 5, "ended tasks that are kept of each replica; negative: all")

@@ -1,14 +1,18 @@
 package stackcmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/stack"
 )
 
@@ -46,6 +50,7 @@ secrets or the data of volumes.`,
 			for _, w := range plan.Warnings {
 				fmt.Fprintln(c.Err, "warning:", w)
 			}
+			adviseScope(cmd.Context(), c)
 			if !apply {
 				if err := showPlan(c, plan.Changes); err != nil {
 					return err
@@ -75,4 +80,13 @@ secrets or the data of volumes.`,
 	f.BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
 	c.OutputFlag(cmd, "json")
 	return cmd
+}
+
+// adviseScope names the setting that scripts from a swarm count on, unless somebody has chosen it.
+func adviseScope(ctx context.Context, c *cli.Env) {
+	now, err := c.Control().ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
+	if err == nil && now.Msg.GetContainerScope() == "" {
+		fmt.Fprintln(c.Err, "note: unlike in a swarm, 'docker rm NAME' on a manager also finds the containers of other nodes: "+
+			"keep names to their nodes with "+advice.KeepNamesToNodes.For())
+	}
 }

@@ -1,0 +1,97 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/base/levels"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Unlike Docker, a manager finds the containers of other nodes. A change of one leaves events, and the cluster's
+// container scope can keep names to their nodes.
+
+// remote asks the managers for a container that this node hasn't by exactly that name or ID.
+func (e engine) remote(ctx context.Context, ref string) (none containers.Container, _ error) {
+	t, err := e.Task(ctx, ref)
+	if errors.Is(err, client.ErrNamesakes) { // a script for all nodes goes on, as in Docker
+		return none, status(http.StatusNotFound, "No such container: %s: several other nodes have one: use its ID", ref)
+	}
+	if err != nil {
+		return none, err
+	}
+	elsewhere := t.GetNode() != e.id()
+	if elsewhere && t.GetId() != ref && (t.GetService() == "" || t.GetName() != ref) {
+		if kept, err := e.keepsToNode(ctx); err != nil {
+			return none, err
+		} else if kept {
+			return none, client.ErrNotFound
+		}
+	}
+	c := containers.OfRecord(t)
+	if t.GetNode() != "" {
+		asking, cancel := context.WithTimeout(ctx, askTime)
+		defer cancel()
+		theirs, _ := containersOf(asking, e.Client, t.GetNode(), t.GetId())
+		if now, ok := containers.Exactly(theirs, t.GetId()); ok {
+			c = now
+		}
+	}
+	if target, changes := ctx.Value(targetKey{}).(*containers.Container); changes && elsewhere && t.GetNode() != "" {
+		*target = c
+	}
+	return c, nil
+}
+
+// keepsToNode reports whether the cluster's container scope is spec.ScopeNode.
+func (e engine) keepsToNode(ctx context.Context) (bool, error) {
+	if !e.ownsNames() || !isManager(e.info) || e.readOnly {
+		return false, nil
+	}
+	resp, err := e.Control.ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
+	return err == nil && resp.Msg.GetContainerScope() == spec.ScopeNode, err
+}
+
+// targetKey is where the context of a call that changes a container has that container, if it is another node's.
+type targetKey struct{}
+
+// changing records a call that changes another node's container, unless the call is refused or has nothing to do.
+func (s *Server) changing(action string, h handler) handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		var target containers.Container
+		t := &tracked{ResponseWriter: w}
+		err := h(t, r.WithContext(context.WithValue(r.Context(), targetKey{}, &target)))
+		open := err != nil && (r.Context().Err() != nil || isStatus(err, http.StatusServiceUnavailable))
+		if target.Task != nil && (err == nil && t.code != http.StatusNotModified || open) {
+			s.recordRemote(r.Context(), target, action)
+		}
+		return err
+	}
+}
+
+// recordRemote adds an event that names both nodes to the events of each, and to the cluster's.
+func (s *Server) recordRemote(ctx context.Context, c containers.Container, action string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTime)
+	defer cancel()
+	m, _ := s.info(ctx)
+	_, names, _ := s.c.Nodes(ctx, c.GetNode()) // else the ID stands for the node
+	change := &shoalv1.RemoteChange{
+		Task: c.GetId(), Name: c.GetName(), Action: action, Node: names.Of(c.GetNode()), From: m.GetNode().GetName(),
+		Replica: c.GetService() != "",
+	}
+	s.log.Info("Docker's API: changed a container of another node", "action", action, "container", c.GetName(), "on", change.GetNode())
+	if m.GetClusterLevel() >= levels.Engines {
+		if _, err := s.c.Control.NoteRemoteChange(ctx, connect.NewRequest(&shoalv1.NoteRemoteChangeRequest{Change: change})); err != nil {
+			s.log.Debug("Docker's API: can't record an event", "action", action, "error", err)
+		}
+	}
+	for _, node := range []string{"", c.GetNode()} {
+		s.recordOn(ctx, node, "container", spec.RemotePrefix+action, c.GetId(), "name", c.GetName(), "node", change.GetNode(), "from", change.GetFrom())
+	}
+}
