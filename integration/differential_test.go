@@ -2,9 +2,11 @@ package integration
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -17,34 +19,58 @@ import (
 // sequenceLength is the number of calls in a generated sequence.
 const sequenceLength = 30
 
-// besideDockerd starts a lab whose node1 is in no cluster, with Debian's dockerd on node2.
-func besideDockerd(t *testing.T, name string) (site, differential.Pair, *dockerEngine) {
+// besideDockerd starts a lab with pairs of nodes: the first of each is in no cluster, and the second has Debian's dockerd.
+func besideDockerd(t *testing.T, name string, pairs int) (s site, c differential.Cluster, engines []*dockerEngine) {
 	t.Helper()
 	busybox := needContainers(t, "docker", "dockerd")
-	dir, err := os.MkdirTemp("/tmp", "shoal-dif") //nolint:usetesting // a socket's path must be short
-	if err != nil {
-		t.Fatal(err)
+	dirs := make([]string, pairs)
+	for i := range dirs {
+		dir, err := os.MkdirTemp("/tmp", "shoal-dif") //nolint:usetesting // a socket's path must be short
+		if err != nil {
+			t.Fatal(err)
+		}
+		dirs[i] = dir
+		t.Cleanup(func() {
+			unmountBelow(dir)
+			_ = os.RemoveAll(dir)
+		})
 	}
-	t.Cleanup(func() {
-		unmountBelow(dir)
-		_ = os.RemoveAll(dir)
-	})
-	s := own(t, name, lab.Options{Nodes: 2, Containers: true, NoInit: true})
-	d := s.dockerEngine("node2", dir, "dockerd")
+	s = own(t, name, lab.Options{Nodes: 2 * pairs, Containers: true, NoInit: true})
 	image := build(t, "amd64", map[string]string{"bin/busybox": busybox, "bin/sh": busybox},
 		map[string]any{"Env": []string{"PATH=/bin", "A=image"}, "Labels": map[string]string{"from": "image"}},
 	).archive(t, differential.Image)
-	d.must("rmi tools")
-	d.must("load -i %s", image)
-	s.ok("node1", "shoal image load -i %s", image)
-	return s, differential.Pair{
-		Reference: differential.At(filepath.Join(dir, "docker.sock")),
-		Tested:    differential.At(filepath.Join(s.Nodes()[0].Dir, "run/docker.sock")),
-	}, d
+	for i, dir := range dirs {
+		tested := s.Nodes()[2*i]
+		d := s.dockerEngine(s.Nodes()[2*i+1].Name, dir, "dockerd")
+		d.must("rmi tools")
+		d.must("load -i %s", image)
+		s.ok(tested.Name, "shoal image load -i %s", image)
+		engines, c = append(engines, d), append(c, differential.Pair{
+			Reference: differential.At(filepath.Join(dir, "docker.sock")),
+			Tested:    differential.At(filepath.Join(tested.Dir, "run/docker.sock")),
+		})
+	}
+	return s, c, engines
+}
+
+// joinWorkers makes the second pair workers of the first, which are managers. Names then stay with their nodes, as in Docker.
+func (s site) joinWorkers(engines []*dockerEngine) {
+	s.Helper()
+	engines[1].must("swarm join --token %s %s", engines[0].must("swarm join-token -q worker"), s.addrOf("node2"))
+	s.Cleanup(func() { engines[1].must("swarm leave --force") })
+	s.ok("node3", "shoal join --token %s %s", s.ok("node1", "shoal token show -q worker"), s.addrOf("node1"))
+	s.ok("node1", "shoal cluster update --container-scope node")
+}
+
+// initSwarm makes the first dockerd a manager.
+func (s site) initSwarm(reference *dockerEngine) {
+	s.Helper()
+	reference.must("swarm init --advertise-addr %s", s.addrOf("node2"))
+	s.Cleanup(func() { reference.must("swarm leave --force") })
 }
 
 // likeDockerd fails the test with the shortest part of a sequence at which Shoal differs from dockerd.
-func (s site) likeDockerd(p differential.Pair, name string, calls []differential.Call) {
+func (s site) likeDockerd(p differential.Cluster, name string, calls []differential.Call) {
 	s.Helper()
 	found, err := p.Run(s.Context(), calls)
 	if err != nil {
@@ -73,7 +99,7 @@ func (s site) likeDockerd(p differential.Pair, name string, calls []differential
 }
 
 // generated compares the sequences of some seeds: the first half outside of a cluster, the rest on a manager.
-func (s site) generated(p differential.Pair, first, n uint64) {
+func (s site) generated(p differential.Cluster, first, n uint64) {
 	s.Helper()
 	for i := range n {
 		if i == n/2 {
@@ -83,11 +109,31 @@ func (s site) generated(p differential.Pair, first, n uint64) {
 	}
 }
 
-// likeASwarm compares the lives of services, those side by side that leave the node alone.
-func (s site) likeASwarm(p differential.Pair, reference *dockerEngine) {
+// generatedOnNodes compares the sequences of some seeds that go to a manager and a worker in turns.
+func (s site) generatedOnNodes(c differential.Cluster, first, n uint64) {
 	s.Helper()
-	reference.must("swarm init --advertise-addr %s", s.addrOf("node2"))
-	defer reference.must("swarm leave --force")
+	for seed := first; seed < first+n; seed++ {
+		s.likeDockerd(c, fmt.Sprint("seed ", seed, " on two nodes"), differential.GenerateOn(len(c), seed, sequenceLength*3/2))
+	}
+}
+
+// readBack checks that the objects of some seeds can be posted back as they are shown.
+func (s site) readBack(p differential.Pair, first, n uint64) {
+	s.Helper()
+	for seed := first; seed < first+n; seed++ {
+		what, found, err := p.ReadBack(s.Context(), seed)
+		for _, d := range found {
+			s.Errorf("seed %d, %s: %s: Docker has %q, Shoal has %q", seed, what, d.Key, d.Reference, d.Tested)
+		}
+		if err != nil {
+			s.Fatalf("seed %d, %s: %v", seed, what, err)
+		}
+	}
+}
+
+// likeASwarm compares the lives of services, those side by side that leave the node alone.
+func (s site) likeASwarm(p differential.Pair) {
+	s.Helper()
 	live := func(l differential.Life) {
 		found, err := p.Live(s.Context(), l)
 		for _, d := range found {
@@ -111,26 +157,40 @@ func (s site) likeASwarm(p differential.Pair, reference *dockerEngine) {
 	}
 }
 
-// TestLikeDockerd: Shoal answers generated sequences of calls as dockerd does, and shows services, tasks and nodes as a
-// swarm does. SHOAL_SEQUENCE gives it one sequence instead.
+// TestLikeDockerd: Shoal answers generated sequences of calls as dockerd does: in no cluster, as a manager, and as a
+// manager with a worker. It shows services, tasks and nodes as a swarm does. SHOAL_SEQUENCE gives it one sequence instead.
 func TestLikeDockerd(t *testing.T) {
 	t.Parallel()
-	s, p, swarm := besideDockerd(t, "dif")
+	s, c, engines := besideDockerd(t, "dif", 2)
 	calls, err := differential.Parse(os.Getenv("SHOAL_SEQUENCE"))
 	switch {
 	case err != nil:
 		t.Fatal(err)
+	case strings.Contains(os.Getenv("SHOAL_SEQUENCE"), "@"):
+		s.ok("node1", "shoal init")
+		s.initSwarm(engines[0])
+		s.joinWorkers(engines)
+		s.likeDockerd(c, "the sequence", calls)
 	case len(calls) > 0:
-		s.likeDockerd(p, "the sequence", calls)
+		s.likeDockerd(c[:1], "the sequence", calls)
 	default:
-		s.generated(p, 1, 4)
-		s.likeASwarm(p, swarm)
+		s.generated(c[:1], 1, 2)
+		s.initSwarm(engines[0])
+		s.likeASwarm(c[0])
+		s.readBack(c[0], 0, 12)
+		s.joinWorkers(engines)
+		s.generatedOnNodes(c, 1, 2)
 	}
 }
 
-// TestLikeDockerdLong has more sequences. SHOAL_SEED is the seed of the first.
+// TestLikeDockerdLong has more sequences and objects. SHOAL_SEED is the seed of the first.
 func TestLikeDockerdLong(t *testing.T) {
 	long(t)
-	s, p, _ := besideDockerd(t, "difl")
-	s.generated(p, seedtest.Get(t, 5), 30)
+	s, c, engines := besideDockerd(t, "difl", 2)
+	seed := seedtest.Get(t, 5)
+	s.generated(c[:1], seed, 16)
+	s.initSwarm(engines[0])
+	s.readBack(c[0], seed, 90)
+	s.joinWorkers(engines)
+	s.generatedOnNodes(c, seed, 10)
 }

@@ -48,7 +48,7 @@ func TestDockerOnEachNode(t *testing.T) {
 	serves("node1")
 	manager.prints("2", "info -f {{.Swarm.Cluster.Spec.Orchestration.TaskHistoryRetentionLimit}}")
 
-	// A node brings its containers into another's cluster, unless a name is taken there.
+	// A node brings its containers into another's cluster, also one whose name a container has there.
 	join := "swarm join --availability pause --token " + manager.must("swarm join-token -q worker") + " " + s.addrOf("node1") + ":2377"
 	worker.must("network create theirs")
 	worker.must("run -d --name brought --hostname alone --network theirs -p 127.0.0.1:8080:80 box:1")
@@ -60,11 +60,8 @@ func TestDockerOnEachNode(t *testing.T) {
 	worker.must("create --name solo box:1")
 	const life = "inspect -f '{{.State.Status}} {{.State.Pid}} {{.State.ExitCode}}' brought plainly ended"
 	before := worker.must(life)
-	worker.refuses("name solo is taken", "%s", join)
-	manager.prints("node1", "node ls --format {{.Hostname}}")
-	serves("node2")
-	worker.must("rename solo unused")
 	worker.must("%s", join)
+	worker.must("rename solo unused")
 	worker.comesTo(before, life)
 	serves("node2")
 	const reaches = "exec %s sh -c 'busybox nc -w 2 $(busybox nslookup -type=a %s. | busybox tail -n +3 | " +
@@ -81,7 +78,7 @@ func TestDockerOnEachNode(t *testing.T) {
 	manager.must("node update --availability active node2")
 	worker.prints(s.addrOf("node1")+":2377", "info -f '{{range .Swarm.RemoteManagers}}{{.Addr}}{{end}}'")
 	manager.must("rm -f brought beside plainly ended unused visitor")
-	s.ok("node1", "shoal net rm theirs")
+	worker.must("network rm theirs")
 	s.ok("node1", "shoal svc rm first")
 
 	// What tools ask that run on every node.
@@ -92,7 +89,7 @@ func TestDockerOnEachNode(t *testing.T) {
 	worker.prints(id, "inspect -f {{.Id}} %s", worker.must("exec %s busybox hostname", id))
 	worker.prints("24", "inspect -f {{.NetworkSettings.Networks.app.IPPrefixLen}} %s", id)
 	worker.prints("10.77.0.0/24 1", "network inspect -f '{{(index .IPAM.Config 0).Subnet}} {{len .Containers}}' app")
-	worker.prints("app\nbridge\nhost\nnone", "network ls --format {{.Name}}")
+	worker.prints("app\nbridge\nhost\ningress\nnone", "network ls --format {{.Name}}")
 	if got := worker.events("-f label=tier=a --format {{.Action}}"); !strings.HasPrefix(got, "create\nstart\nexec_create") {
 		t.Errorf("the worker's events: %s", got)
 	}
@@ -106,7 +103,7 @@ func TestDockerOnEachNode(t *testing.T) {
 	for _, line := range []string{"stop", "rm", "inspect --type container", "logs"} {
 		worker.refuses("No such container", "%s %s", line, other)
 	}
-	for _, line := range []string{"run box:1", "network create more", "secret ls", "swarm join-token worker"} {
+	for _, line := range []string{"run --network app box:1", "network create -d overlay more", "secret ls", "swarm join-token worker"} {
 		worker.refuses("manager", "%s", line)
 	}
 	worker.must("stop %s", id)

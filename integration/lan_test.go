@@ -341,8 +341,8 @@ func TestLANInGuest(t *testing.T) {
 // TestLANOfASwarm imports a real swarm with a macvlan network, whose replicas still have their addresses.
 func TestLANOfASwarm(t *testing.T) {
 	long(t)
-	pair, _, swarm := besideDockerd(t, "lanswarm")
-	s := office{pair}
+	pair, _, engines := besideDockerd(t, "lanswarm", 1)
+	s, swarm := office{pair}, engines[0]
 	swarm.must("swarm init --advertise-addr %s", s.addrOf("node2"))
 	swarm.must("network create --config-only --subnet 172.30.0.0/24 --gateway 172.30.0.254 --ip-range 172.30.0.192/29 " +
 		"--aux-address nas=172.30.0.193 -o parent=eth0 cfg")

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 )
@@ -26,28 +27,48 @@ func (d Difference) String() string {
 	return fmt.Sprintf("call %d: %s: Docker has %q, Shoal has %q", d.Step+1, d.Key, d.Reference, d.Tested)
 }
 
-// Run sends a sequence to both servers, and empties them afterwards. It ends at the first call that has differences
-// beyond the [Accepted] ones, and returns those.
-func (p Pair) Run(ctx context.Context, calls []Call) (found []Difference, err error) {
-	var sides [2]*run
-	for i, s := range []*Server{p.Reference, p.Tested} {
-		sides[i] = newRun(ctx, s)
+// Cluster is the nodes of two clusters, each node with the same role in both.
+type Cluster []Pair
+
+// Run sends a sequence to both clusters, and empties them afterwards. After each call it compares all nodes. It ends at
+// the first call that has differences beyond the [Accepted] ones, and returns those.
+func (c Cluster) Run(ctx context.Context, calls []Call) (found []Difference, err error) {
+	nodes := make([][2]*run, len(c))
+	for i, p := range c {
+		nodes[i] = [2]*run{newRun(ctx, p.Reference), newRun(ctx, p.Tested)}
+		nodes[i][0].reference = true
+		defer func() { err = errors.Join(err, both(nodes[i], (*run).clear)) }()
 	}
-	sides[0].reference = true
-	defer func() { err = errors.Join(err, both(sides, (*run).clear)) }()
-	for i := range len(calls) + 1 {
-		step := (*run).events
+	for i := 0; i <= len(calls) && len(found) == 0; i++ {
+		first := 0
 		if i < len(calls) {
-			step = func(r *run) { r.do(calls[i]) }
+			first = calls[i].Node
 		}
-		if err := both(sides, step); err != nil {
-			return nil, fmt.Errorf("call %d: %w", i+1, err)
-		}
-		if found = compare(i, sides[0].seen, sides[1].seen, Accepted); len(found) > 0 {
-			break
+		for k := range nodes {
+			node, step := (first+k)%len(nodes), (*run).noteState
+			if i == len(calls) {
+				step = (*run).events
+			} else if k == 0 {
+				step = func(r *run) { r.do(calls[i]) }
+			}
+			if err := both(nodes[node], step); err != nil {
+				return nil, fmt.Errorf("call %d: %w", i+1, err)
+			}
+			for _, d := range compare(i, nodes[node][0].seen, nodes[node][1].seen, Accepted) {
+				d.Key = onNode(node) + d.Key
+				found = append(found, d)
+			}
 		}
 	}
 	return found, nil
+}
+
+// onNode returns what goes before the calls and values of a node other than the first.
+func onNode(node int) string {
+	if node == 0 {
+		return ""
+	}
+	return "@" + strconv.Itoa(node) + " "
 }
 
 // both takes a step on both sides at the same time.
@@ -99,17 +120,21 @@ func Shrink(ctx context.Context, calls []Call, fails func([]Call) bool) []Call {
 func Text(calls []Call) string {
 	var b strings.Builder
 	for _, c := range calls {
-		fmt.Fprintln(&b, strings.Join(slices.Concat([]string{c.Verb}, c.Objects, c.Options), " "))
+		fmt.Fprintln(&b, onNode(c.Node)+strings.Join(slices.Concat([]string{c.Verb}, c.Objects, c.Options), " "))
 	}
 	return b.String()
 }
 
-// Parse reads a sequence. Lines or semicolons separate its calls.
+// Parse reads a sequence. Lines or semicolons separate its calls. "@1" before a call names the second node.
 func Parse(text string) (calls []Call, _ error) {
 	for line := range strings.Lines(strings.ReplaceAll(text, ";", "\n")) {
 		words := strings.Fields(line)
 		if len(words) == 0 {
 			continue
+		}
+		node := 0
+		if _, err := fmt.Sscanf(words[0], "@%d", &node); err == nil && len(words) > 1 {
+			words = words[1:]
 		}
 		v, known := verbNamed(words[0])
 		n := 1 + len(v.objects)
@@ -121,7 +146,7 @@ func Parse(text string) (calls []Call, _ error) {
 				return nil, fmt.Errorf("call %q: %s has no option %s", line, v.name, o)
 			}
 		}
-		calls = append(calls, Call{Verb: v.name, Objects: words[1:n], Options: words[n:]})
+		calls = append(calls, Call{Node: node, Verb: v.name, Objects: words[1:n], Options: words[n:]})
 	}
 	return calls, nil
 }

@@ -23,9 +23,9 @@ func TestTheManualShowsAccepted(t *testing.T) {
 func TestSequencesRepeat(t *testing.T) {
 	used := map[string]bool{}
 	for seed := range uint64(35) {
-		text := Text(Generate(seed, 30))
+		text := Text(GenerateOn(2, seed, 40))
 		calls, err := Parse(text)
-		if err != nil || Text(calls) != text || Text(Generate(seed, 30)) != text {
+		if err != nil || Text(calls) != text || Text(GenerateOn(2, seed, 40)) != text {
 			t.Fatalf("seed %d: %v:\n%s", seed, err, text)
 		}
 		for _, c := range calls {

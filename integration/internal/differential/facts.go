@@ -135,6 +135,9 @@ func (r *run) events() {
 		if user := text(attrs, "container"); user != "" && r.loose[user] {
 			continue
 		}
+		if name := text(attrs, "name"); kind == "network" && (name == "ingress" || name == "docker_gwbridge") {
+			continue // a swarm makes them some time after a join
+		}
 		if kind != "container" {
 			id = r.plain(text(attrs, "name") + text(attrs, "container"))
 		}

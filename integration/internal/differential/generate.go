@@ -9,6 +9,7 @@ import (
 
 // Call is a step of a sequence. It names its objects, which needn't exist: so every part of a sequence is one, too.
 type Call struct {
+	Node    int // index in the Cluster
 	Verb    string
 	Objects []string
 	Options []string
@@ -50,4 +51,20 @@ func pickOptions(r *rand.Rand, v verb) (out []string) {
 	}
 	slices.Sort(out)
 	return out
+}
+
+// GenerateOn returns a sequence for several nodes. Each node gets the calls of a sequence of its own, with the same names.
+func GenerateOn(nodes int, seed uint64, n int) (calls []Call) {
+	r := rand.New(rand.NewPCG(seed, 1))
+	left := make([][]Call, nodes)
+	for i := range left {
+		left[i] = Generate(seed*uint64(nodes)+uint64(i), n)
+	}
+	for range n {
+		i := r.IntN(nodes)
+		c := left[i][0]
+		c.Node, left[i] = i, left[i][1:]
+		calls = append(calls, c)
+	}
+	return calls
 }
