@@ -139,15 +139,15 @@ chaos: build ## random commands and faults on five nodes (SEED=7 MINUTES=15)
 	@mkdir -p tmp && go build -o tmp/chaos ./internal/tools/chaos
 	@tmp/chaos -bin bin -seed $(SEED) -minutes $(MINUTES) $(CHAOS)
 
-bench: build ## measure, and write docs/PERFORMANCE.md (RUNS=scale,names: only these)
+bench: build ## measure, and write docs/reference/performance.md (RUNS=scale,names: only these)
 	@scripts/setup bench vm
 	@scripts/bench $(RUNS)
 
-scale: ## 1,000 agents with 10,000 services on this machine; writes their part of docs/PERFORMANCE.md
+scale: ## 1,000 agents with 10,000 services on this machine; writes their part of docs/reference/performance.md
 	@scripts/setup demo
 	@scripts/bench fleet
 
-generate: ## code from the .proto files, docs/commands.md from the help texts, and the imports in docs/ARCHITECTURE.md
+generate: ## code from the .proto files, docs/reference/commands.md from the help texts, and the imports in docs/design/packages.md
 	go run ./internal/tools/genproto api shoal/v1/shoal.proto
 	go test -count 1 ./cmd/shoal -run '^TestReference$$' -write-reference
 	go test -count 1 ./internal/testkit/deptest -run '^Test(Architecture|Features)$$' -write-imports
@@ -159,7 +159,7 @@ ebpf: ## the programs of the fast path and of plain TCP from their C source
 ui: ## the page of 'shoal ui' from its source in ui/web (needs Node.js)
 	@cd ui/web && npm ci --silent && npm run --silent check && npm run --silent build
 
-ui-pictures: build ## the pictures of docs/ui.md, by the test of the page in Chromium
+ui-pictures: build ## the pictures of docs/operate/web-ui.md, by the test of the page in Chromium
 	@scripts/setup test ui
 	SHOAL_PICTURES=$(CURDIR)/docs/pictures SHOAL_BIN=$(CURDIR)/bin go test -count 1 -run '^TestPage$$' ./integration
 

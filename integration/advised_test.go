@@ -9,7 +9,7 @@ import (
 	"github.com/shoalnet/shoal/lab"
 )
 
-// TestAdvisedSetUp has what docs/production.md advises, on the data path that users' kernels choose: rules, encryption
+// TestAdvisedSetUp has what docs/operate/production.md advises, on the data path that users' kernels choose: rules, encryption
 // and IPVS, with a floating address, a route, egress and a canary. All of it must work after an update, and after the
 // death of the node that holds the address. The underlay has the smallest MTU, and the last node gets another address.
 func TestAdvisedSetUp(t *testing.T) {

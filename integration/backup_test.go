@@ -20,10 +20,10 @@ import (
 	"github.com/shoalnet/shoal/runtime/cgroup"
 )
 
-// backupPage writes the files of docs/backup.md below a directory, and returns its two scripts: for the first backup,
+// backupPage writes the files of docs/operate/backup.md below a directory, and returns its two scripts: for the first backup,
 // and for the restore.
 func backupPage(t *testing.T, root string) (first, restore string) {
-	page, err := os.ReadFile(filepath.Join(repo, "docs/backup.md"))
+	page, err := os.ReadFile(filepath.Join(repo, "docs/operate/backup.md"))
 	below := regexp.MustCompile(`(/etc/shoal|/etc/systemd|/usr/local|/mnt|/var/cache|/run)/`)
 	var scripts []string
 	for _, block := range regexp.MustCompile("(?s)```(sh|bash|ini)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
@@ -53,7 +53,7 @@ systemctl() (
 	return systemctl + scripts[0], systemctl + scripts[1]
 }
 
-// TestBackupOfPostgreSQL follows docs/backup.md with a database under writes.
+// TestBackupOfPostgreSQL follows docs/operate/backup.md with a database under writes.
 func TestBackupOfPostgreSQL(t *testing.T) {
 	long(t)
 	t.Parallel()

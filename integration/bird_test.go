@@ -43,11 +43,11 @@ func TestAddressByRoute(t *testing.T) {
 	t.Parallel()
 	const addr4, addr6 = "203.0.113.10", "2001:db8:5::10"
 	s := holderLab(t, "bird", lab.Options{})
-	manual, err := os.ReadFile("../docs/addresses.md")
+	manual, err := os.ReadFile("../docs/guides/floating-addresses.md")
 	s.must(err)
 	conf := regexp.MustCompile("(?s)```\n(# /etc/bird/bird.conf.*?)```").FindSubmatch(manual)
 	if conf == nil {
-		t.Fatal("docs/addresses.md has no configuration of BIRD")
+		t.Fatal("docs/guides/floating-addresses.md has no configuration of BIRD")
 	}
 	s.outsideOK("sysctl -qw net.ipv4.fib_multipath_hash_policy=1 net.ipv6.fib_multipath_hash_policy=1")
 	s.bird(s.underlayNetns(), routerConf)

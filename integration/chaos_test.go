@@ -11,7 +11,7 @@ import (
 )
 
 // TestChaos gives a lab random commands and faults for a while, and holds it against
-// what is promised; see package chaos and docs/chaos.md. SHOAL_CHAOS_SEED repeats a
+// what is promised; see package chaos and docs/design/chaos.md. SHOAL_CHAOS_SEED repeats a
 // run, SHOAL_CHAOS_SECONDS makes it longer, or shorter.
 func TestChaos(t *testing.T) {
 	long(t)

@@ -8,7 +8,7 @@ import (
 )
 
 // TestShortChaos: the leader is paused, cut off and loses its power, while clients at all nodes give
-// commands. These are linearizable, and the cluster recovers; see docs/chaos.md.
+// commands. These are linearizable, and the cluster recovers; see docs/design/chaos.md.
 func TestShortChaos(t *testing.T) {
 	t.Parallel()
 	faults := []string{"stop-agent", "partition", "power-loss"}

@@ -27,7 +27,7 @@ func TestIPVSUnderLoad(t *testing.T) {
 	// With the whole fast path, sockets would balance.
 	s := own(t, "ipvs", lab.Options{Nodes: 3, Managers: 1, AgentArgs: []string{"--fast-path=network"}})
 	s.ok("node1", "shoal net create app")
-	// Only one port: in the guest, whoami opens its ports further apart than the 100 ms of docs/services.md.
+	// Only one port: in the guest, whoami opens its ports further apart than the 100 ms of docs/guides/services.md.
 	s.ok("node1", "shoal svc create --name web --replicas 2 --network app -p 8080:80 --update-monitor 1s -- "+
 		"%s/whoami -udp= -tcp=", bin)
 	s.ok("node1", "shoal run -d --name c --node node1 --network app -- sleep 10000")
@@ -76,7 +76,7 @@ func TestIPVSUnderLoad(t *testing.T) {
 
 	t.Run("death", func(t *testing.T) {
 		// With probeFactor, a dead node gets new connections for about 2 s, and is declared dead after 15 s
-		// (docs/faults.md). The rest of the bound is for emulation.
+		// (docs/reference/failures.md). The rest of the bound is for emulation.
 		const bound = (2 + 10) * time.Second
 		s := site{t, s.Lab}
 		dead := s.replicasOn("node3")

@@ -20,7 +20,7 @@ import (
 )
 
 // forced lists the scenes in which the kernel makes IPVS differ from nftables, each with its evidence.
-// docs/balancing.md must have them, too.
+// docs/guides/balancing.md must have them, too.
 var forced = map[string]string{}
 
 // sceneSights has what client and server saw in each scene.

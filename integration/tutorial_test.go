@@ -16,11 +16,11 @@ import (
 	"github.com/shoalnet/shoal/lab"
 )
 
-// TestTutorial runs the commands of docs/tutorial.md in one shell, and compares their output with the page.
+// TestTutorial runs the commands of docs/start/tutorial.md in one shell, and compares their output with the page.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
 	needContainers(t, "redis-cli")
-	page, err := os.ReadFile(filepath.Join(repo, "docs/tutorial.md"))
+	page, err := os.ReadFile(filepath.Join(repo, "docs/start/tutorial.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

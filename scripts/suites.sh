@@ -290,7 +290,7 @@ suite_vm-long() {
 ingress_tests='TestIngress TestSamePort TestBulk TestEnds TestLocalAndHost TestNoBackend'
 ingress_tests+=' TestFloatingPorts TestHandover TestEgress'
 
-# The data path on Debian's kernels, over virtio-net: see docs/vms.md. kernels:6.12 runs one kernel. kernels:6.12/cluster
+# The data path on Debian's kernels, over virtio-net: see docs/design/vms.md. kernels:6.12 runs one kernel. kernels:6.12/cluster
 # runs only its end-to-end tests, kernels:6.12/fast those of the fast path, and kernels:6.12/rest the others.
 suite_kernels() {
   local kernels parts kernel part machine minutes=60

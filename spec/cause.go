@@ -10,7 +10,7 @@ import (
 )
 
 // Cause says why something happened, as a code with arguments. Programs decide by it, because messages can change.
-// docs/api.md lists the codes. The zero Cause belongs to an empty message, or to one from an older version.
+// docs/reference/api.md lists the codes. The zero Cause belongs to an empty message, or to one from an older version.
 type Cause struct {
 	Code string    `json:"code,omitempty" level:"13"`
 	Args CauseArgs `json:"args,omitzero" level:"13"`

@@ -269,7 +269,7 @@ func firstDifference(got, want string) string {
 // TestExamples: the stack files in the docs can be deployed as they are.
 func TestExamples(t *testing.T) {
 	found := 0
-	for _, page := range []string{"stacks.md", "stack-files.md", "from-swarm.md"} {
+	for _, page := range []string{"guides/stacks.md", "reference/stack-files.md", "start/from-swarm.md", "reference/docker.md"} {
 		b, err := os.ReadFile("../docs/" + page)
 		if err != nil {
 			t.Fatal(err)

@@ -63,8 +63,8 @@ func TestDocs(t *testing.T) {
 	}
 	// The example is compiled with the tree.
 	example, err := os.ReadFile(repo + "examples/api/main.go")
-	if err != nil || !strings.Contains(pages[repo+"docs/api.md"], "```go\n"+string(example)+"```\n") {
-		t.Errorf("docs/api.md does not have examples/api/main.go as it is: %v", err)
+	if err != nil || !strings.Contains(pages[repo+"docs/reference/api.md"], "```go\n"+string(example)+"```\n") {
+		t.Errorf("docs/reference/api.md does not have examples/api/main.go as it is: %v", err)
 	}
 	if commands < 200 {
 		t.Errorf("found %d commands in the docs: the search for them is broken", commands)

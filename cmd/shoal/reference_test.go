@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-var writeReference = flag.Bool("write-reference", false, "write docs/commands.md instead of checking it")
+var writeReference = flag.Bool("write-reference", false, "write docs/reference/commands.md instead of checking it")
 
-// TestReference checks that docs/commands.md has today's help texts.
+// TestReference checks that docs/reference/commands.md has today's help texts.
 func TestReference(t *testing.T) {
-	const file = repo + "docs/commands.md"
+	const file = repo + "docs/reference/commands.md"
 	t.Setenv("SHOAL_SOCKET", "") // it would be shown as a default
 	want := reference(commandTree(nil, nil, nil))
 	if *writeReference {
@@ -28,7 +28,7 @@ func TestReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != want {
-		t.Error("docs/commands.md differs from the help texts: run 'make generate', and commit the result")
+		t.Error("docs/reference/commands.md differs from the help texts: run 'make generate', and commit the result")
 	}
 }
 

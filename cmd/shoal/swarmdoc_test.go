@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// TestFromSwarm: every command that docs/from-swarm.md sends people to is there, and
+// TestFromSwarm: every command that docs/reference/docker.md sends people to is there, and
 // no command with a line of its own in Docker's help of these nouns is left out.
 func TestFromSwarm(t *testing.T) {
-	b, err := os.ReadFile("../../docs/from-swarm.md")
+	b, err := os.ReadFile("../../docs/reference/docker.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// This file tells what a node may ask for its attached containers (docs/trust.md). The leader
+// This file tells what a node may ask for its attached containers (docs/reference/trust.md). The leader
 // checks it before it proposes a change.
 
 // Attachable returns a network by ref, if a node may attach containers to it.

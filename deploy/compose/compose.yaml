@@ -1,4 +1,4 @@
-# Three Shoal nodes in containers, which find and join each other: docs/lab.md.
+# Three Shoal nodes in containers, which find and join each other: docs/guides/lab.md.
 #
 #   make deb && cd deploy/compose && docker compose up -d --build
 #   docker compose exec node1 shoal node ls

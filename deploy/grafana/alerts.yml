@@ -16,7 +16,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The managers have no leader"
-          description: "What runs goes on; nothing can be changed, and no replica is replaced. Bring a majority of the managers back, or see docs/recovery.md."
+          description: "What runs goes on; nothing can be changed, and no replica is replaced. Bring a majority of the managers back, or see docs/operate/recovery.md."
       - alert: ShoalManagerMissing
         expr: (max(shoal_raft_voters) - count(shoal_raft_leader)) > 0
         for: 5m

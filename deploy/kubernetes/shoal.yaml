@@ -1,4 +1,4 @@
-# Shoal on the nodes of a Kubernetes cluster, beside the cluster's own network: docs/kubernetes.md.
+# Shoal on the nodes of a Kubernetes cluster, beside the cluster's own network: docs/guides/other-runtimes.md.
 # The image is that of deploy/compose, in your registry.
 apiVersion: v1
 kind: Namespace

@@ -9,7 +9,7 @@ import (
 )
 
 // Services and Replicas are the size of the table that the figures of
-// docs/PERFORMANCE.md are of.
+// docs/reference/performance.md are of.
 const Services, Replicas = 10_000, 10
 
 // Network is the ID and the name of the only network of Large.

@@ -1,4 +1,4 @@
-// Visits is the web application of docs/tutorial.md. It counts its requests in the Redis server at db:6379.
+// Visits is the web application of docs/start/tutorial.md. It counts its requests in the Redis server at db:6379.
 package main
 
 import (

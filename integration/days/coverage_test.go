@@ -14,7 +14,7 @@ import (
 // manual returns the commands of the reference, like "svc.scale", and the flags of 'svc create' and 'svc update'.
 // TestReference keeps that page true. The flags --label, --label-add and --label-rm count as one setting.
 func manual(t *testing.T) map[string]bool {
-	text, err := os.ReadFile("../../docs/commands.md")
+	text, err := os.ReadFile("../../docs/reference/commands.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-// Package days plays generated days of users against a cluster, and checks Shoal's promises: see docs/days.md.
+// Package days plays generated days of users against a cluster, and checks Shoal's promises: see docs/design/days.md.
 package days
 
 import (

@@ -25,7 +25,7 @@ var leftOut = map[string]string{
 
 // TestEveryCommand wants each command of the manual to succeed in a scenario.
 func TestEveryCommand(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/commands.md")
+	manual, err := os.ReadFile("../../docs/reference/commands.md")
 	if err != nil {
 		t.Fatal(err)
 	}

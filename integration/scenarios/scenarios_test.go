@@ -1,4 +1,4 @@
-// Package scenarios runs the text files in testdata against simulated nodes: see docs/scenarios.md.
+// Package scenarios runs the text files in testdata against simulated nodes: see docs/design/scenarios.md.
 package scenarios
 
 import (

@@ -4840,7 +4840,7 @@ func (x *NameScope) GetKept() []string {
 }
 
 // Cause says why something happened. Programs decide by it, because messages can change. It is also a detail of some
-// errors. docs/api.md lists the codes. Older versions send none.
+// errors. docs/reference/api.md lists the codes. Older versions send none.
 type Cause struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`

@@ -12,7 +12,7 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// owner has the rights of a node over the containers and bridge networks of its Docker socket (docs/trust.md).
+// owner has the rights of a node over the containers and bridge networks of its Docker socket (docs/reference/trust.md).
 type owner struct {
 	st     *state.State
 	node   string // ID

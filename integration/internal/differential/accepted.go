@@ -15,7 +15,7 @@ func (d Difference) is(k Known) bool {
 
 func match(pattern string) *regexp.Regexp { return regexp.MustCompile(pattern) }
 
-// Accepted lists all accepted differences. docs/from-swarm.md shows it.
+// Accepted lists all accepted differences. docs/reference/docker.md shows it.
 var Accepted = []Known{
 	{
 		What: "`GraphDriver`, `LogPath`, `HostsPath`, `HostnamePath`, `ResolvConfPath`, `SandboxID` and `SandboxKey` are " +

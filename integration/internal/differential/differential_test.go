@@ -14,8 +14,8 @@ func TestTheManualShowsAccepted(t *testing.T) {
 		for _, k := range list {
 			want += "| " + k.What + " | " + k.Why + " |\n"
 		}
-		if b, err := os.ReadFile("../../../docs/from-swarm.md"); err != nil || !strings.Contains(string(b), want+"\n") {
-			t.Errorf("docs/from-swarm.md (%v) lacks this table:\n%s", err, want)
+		if b, err := os.ReadFile("../../../docs/reference/docker.md"); err != nil || !strings.Contains(string(b), want+"\n") {
+			t.Errorf("docs/reference/docker.md (%v) lacks this table:\n%s", err, want)
 		}
 	}
 }

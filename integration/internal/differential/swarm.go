@@ -252,7 +252,7 @@ func (r *run) noteSwarmEvents() {
 
 func (r *run) removeService() { r.ask("DELETE /services/%s", r.service) }
 
-// AcceptedOfSwarms lists the accepted differences of services, tasks and nodes. docs/from-swarm.md shows it.
+// AcceptedOfSwarms lists the accepted differences of services, tasks and nodes. docs/reference/docker.md shows it.
 var AcceptedOfSwarms = []Known{
 	{
 		What:    "a service without a network is on the network `default`, with a virtual IP; its tasks show that",

@@ -35,7 +35,7 @@ func (s *scenario) look(args []string) string {
 			}
 		}
 	default:
-		s.Fatalf("can't look at %q: see docs/scenarios.md", args)
+		s.Fatalf("can't look at %q: see docs/design/scenarios.md", args)
 	}
 	return sorted(lines)
 }

@@ -1,5 +1,5 @@
 // Package script runs scenarios: text files with commands, their expected output and their input files. The engine
-// is testscript. docs/scenarios.md lists the verbs that this package adds.
+// is testscript. docs/design/scenarios.md lists the verbs that this package adds.
 package script
 
 import (

@@ -25,7 +25,7 @@ func (w *World) install(program string) error {
 // Today returns the path of the shoal under test.
 func Today() string { return filepath.Join(binaries, "shoal") }
 
-// Upgrade gives a world of ReleaseLab today's shoal, as docs/upgrade.md says: one agent after the other. It returns when
+// Upgrade gives a world of ReleaseLab today's shoal, as docs/operate/upgrade.md says: one agent after the other. It returns when
 // the feature level has risen.
 func (w *World) Upgrade(ctx context.Context) error {
 	if err := w.install(Today()); err != nil {

@@ -61,7 +61,7 @@ const (
 	Successor       = 24 // a service can have the name of one whose tasks are ending
 )
 
-// Brings says, by level, what users get. docs/upgrade.md has the commit of each.
+// Brings says, by level, what users get. docs/operate/upgrade.md has the commit of each.
 var Brings = []string{
 	0: "clusters made before there were levels",
 	1: "the feature level itself; node ls -o wide and inspect show each node's level and version",

@@ -1,5 +1,5 @@
 // Package advice has the commands that doctor, the notes of tasks and errors propose, if they change something. Each
-// is a value, so that a scenario can follow it: see docs/scenarios.md.
+// is a value, so that a scenario can follow it: see docs/design/scenarios.md.
 package advice
 
 import (

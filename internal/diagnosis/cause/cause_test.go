@@ -25,13 +25,13 @@ func TestBounded(t *testing.T) {
 
 func TestManualHasAllCodes(t *testing.T) {
 	codes, err := os.ReadFile("codes.go")
-	page, pageErr := os.ReadFile("../../../docs/api.md")
+	page, pageErr := os.ReadFile("../../../docs/reference/api.md")
 	if err := errors.Join(err, pageErr); err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range regexp.MustCompile(`= "(.*?)"`).FindAllStringSubmatch(string(codes), -1) {
 		if !strings.Contains(string(page), "`"+m[1]+"`") {
-			t.Errorf("docs/api.md doesn't list %s", m[1])
+			t.Errorf("docs/reference/api.md doesn't list %s", m[1])
 		}
 	}
 }

@@ -1,6 +1,6 @@
 package cause
 
-// Codes and the names of arguments are stored, and sent to other versions: never change one. docs/api.md lists them.
+// Codes and the names of arguments are stored, and sent to other versions: never change one. docs/reference/api.md lists them.
 
 // Other is the code of a cause that nothing decides by.
 const Other = "other"

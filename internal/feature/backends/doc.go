@@ -24,5 +24,5 @@
 //
 // Feature level: 19; 23 for several ports, other checks and constraints.
 //
-// Manual: docs/backends.md.
+// Manual: docs/guides/backends.md.
 package backends

@@ -10,5 +10,5 @@
 //
 // Feature level: 11 and 23.
 //
-// Manual: docs/canaries.md.
+// Manual: docs/guides/canaries.md.
 package canary

@@ -13,5 +13,5 @@
 //
 // Feature level: 11 and 23.
 //
-// Manual: docs/addresses.md.
+// Manual: docs/guides/floating-addresses.md.
 package floating

@@ -13,5 +13,5 @@
 //
 // Feature level: 22, for getting an image before a replica stops.
 //
-// Manual: docs/containers.md.
+// Manual: docs/guides/images.md.
 package images

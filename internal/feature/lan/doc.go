@@ -18,5 +18,5 @@
 //
 // Feature level: 19; 23 for the nodes' addresses, IPv6 from routers and chosen MAC addresses.
 //
-// Manual: docs/lan.md.
+// Manual: docs/guides/lan.md.
 package lan

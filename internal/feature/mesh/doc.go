@@ -27,5 +27,5 @@
 //
 // Feature level: 20; 23 for the isolation of hosts from tasks.
 //
-// Manual: docs/mesh.md.
+// Manual: docs/guides/mesh.md.
 package mesh

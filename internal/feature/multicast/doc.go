@@ -17,5 +17,5 @@
 //
 // Feature level: 18.
 //
-// Manual: docs/multicast.md.
+// Manual: docs/guides/networks.md.
 package multicast

@@ -13,5 +13,5 @@
 //
 // Feature level: 15 and 16.
 //
-// Manual: docs/dns.md.
+// Manual: docs/guides/dns.md.
 package names

@@ -14,5 +14,5 @@
 //
 // Feature level: 23.
 //
-// Manual: docs/plain-tcp.md.
+// Manual: docs/guides/plain-tcp.md.
 package plaintcp

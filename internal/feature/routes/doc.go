@@ -27,5 +27,5 @@
 //
 // Feature level: 11, 17 and 23.
 //
-// Manual: docs/routes.md, docs/route-options.md, docs/traefik.md.
+// Manual: docs/guides/routes.md, docs/reference/route-options.md, docs/guides/traefik.md.
 package routes

@@ -10,5 +10,5 @@
 //
 // Feature level: 22.
 //
-// Manual: docs/upgrade.md.
+// Manual: docs/operate/upgrade.md.
 package upgrade

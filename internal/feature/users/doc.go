@@ -13,5 +13,5 @@
 //
 // Feature level: 12 and 16.
 //
-// Manual: docs/users.md, docs/audit.md.
+// Manual: docs/operate/users.md.
 package users

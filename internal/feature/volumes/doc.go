@@ -17,5 +17,5 @@
 //
 // Feature level: 8, 10, 14 and 22.
 //
-// Manual: docs/volumes.md, docs/backup.md, docs/single-writer.md.
+// Manual: docs/guides/volumes.md, docs/operate/backup.md.
 package volumes

@@ -3,7 +3,7 @@
 // and device names. Nothing else in the tree has any, so that two features can't use the
 // same by accident, and whoever looks for a packet finds every place where it is seen.
 //
-// docs/ARCHITECTURE.md has the table for readers; a test keeps both alike.
+// docs/reference/kernel-objects.md has the table for readers; a test keeps both alike.
 package reserved
 
 import (
@@ -339,7 +339,7 @@ var Values = []Value{
 	{"route metric", Network, MetricUnreachable, "unreachable routes below those to endpoints"},
 }
 
-// Markdown writes the table for docs/ARCHITECTURE.md: hooks in the order in which a packet meets
+// Markdown writes the table for docs/reference/kernel-objects.md: hooks in the order in which a packet meets
 // them, then the values.
 func Markdown() string {
 	var b strings.Builder

@@ -15,10 +15,10 @@ import (
 
 const repo = "../../../"
 
-// TestDocs: docs/ARCHITECTURE.md has the table as it is here. With SHOAL_UPDATE=1 it is written
+// TestDocs: docs/reference/kernel-objects.md has the table as it is here. With SHOAL_UPDATE=1 it is written
 // there.
 func TestDocs(t *testing.T) {
-	const page, begin, end = repo + "docs/ARCHITECTURE.md", "### Hooks, marks and devices\n", "\n### "
+	const page, begin, end = repo + "docs/reference/kernel-objects.md", "## Hooks, marks and devices\n", "\n## "
 	b, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ func (w *world) wipe(n string) error {
 	return err
 }
 
-// lostDisk loses all that a node has, who is replaced as docs/recovery.md has it: the
+// lostDisk loses all that a node has, who is replaced as docs/operate/recovery.md has it: the
 // managers forget it, and it joins as a new node of the same name.
 func (w *world) lostDisk(ctx context.Context) (*fault, error) {
 	ns, err := w.mayLose(ctx)
@@ -216,7 +216,7 @@ func (w *world) lostManagers(ctx context.Context) (*fault, error) {
 }
 
 // replicated waits until a manager has all that any of them has: what was acknowledged
-// a moment before a loss may be with others only, as docs/recovery.md says.
+// a moment before a loss may be with others only, as docs/operate/recovery.md says.
 func (w *world) replicated(ctx context.Context, one string) error {
 	var want float64
 	for _, n := range w.model.managers() {

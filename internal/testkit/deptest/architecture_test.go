@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-var writeImports = flag.Bool("write-imports", false, "write the features and the column of imports in docs/ARCHITECTURE.md")
+var writeImports = flag.Bool("write-imports", false, "write the features and the column of imports in docs/design/packages.md")
 
 const (
 	top         = "../../.."
@@ -28,7 +28,7 @@ func TestArchitecture(t *testing.T) {
 			}
 			imports := importsOf(t, cells[0])
 			if rows[i] = "| " + cells[0] + " | " + cells[1] + " | " + imports + " |"; rows[i] != row && !*writeImports {
-				t.Errorf("docs/ARCHITECTURE.md is out of date: %s imports %s. Run 'make generate', or only "+
+				t.Errorf("docs/design/packages.md is out of date: %s imports %s. Run 'make generate', or only "+
 					"'go test ./internal/testkit/deptest -run TestArchitecture -write-imports'", cells[0], imports)
 			}
 		}
@@ -36,10 +36,10 @@ func TestArchitecture(t *testing.T) {
 	})
 }
 
-// rewrite passes the rows of a table in docs/ARCHITECTURE.md to change. With -write-imports it saves the result.
+// rewrite passes the rows of a table in docs/design/packages.md to change. With -write-imports it saves the result.
 func rewrite(t *testing.T, header string, change func(rows []string) []string) {
 	t.Helper()
-	path := filepath.Join(top, "docs/ARCHITECTURE.md")
+	path := filepath.Join(top, "docs/design/packages.md")
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func importsOf(t *testing.T, cell string) string {
 	for _, m := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(cell, -1) {
 		dirs, _ := filepath.Glob(filepath.Join(top, strings.ReplaceAll(m[1], "…", "*")))
 		if len(dirs) == 0 {
-			t.Fatalf("docs/ARCHITECTURE.md names %s, which doesn't exist", m[1])
+			t.Fatalf("docs/design/packages.md names %s, which doesn't exist", m[1])
 		}
 		for _, dir := range dirs {
 			p, err := linux.ImportDir(dir, 0)

@@ -32,7 +32,7 @@ func TestFeatures(t *testing.T) {
 	}
 	rewrite(t, featureHeader, func(old []string) []string {
 		if !slices.Equal(old, rows) && !*writeImports {
-			t.Error("the table of features in docs/ARCHITECTURE.md is out of date: run 'make generate'")
+			t.Error("the table of features in docs/design/packages.md is out of date: run 'make generate'")
 		}
 		return rows
 	})
@@ -69,13 +69,13 @@ func featureRow(t *testing.T, dir string) string {
 		}
 	}
 	for i, page := range pages {
-		pages[i] = fmt.Sprintf("[%s](%[1]s)", filepath.Base(page))
+		pages[i] = fmt.Sprintf("[%s](../%s)", filepath.Base(page), strings.TrimPrefix(page, "docs/"))
 	}
 	does := firstLine.FindStringSubmatch(strings.Join(strings.Fields(doc), " "))
 	if does == nil {
 		t.Fatalf("the doc.go of feature %s doesn't begin with what it does", name)
 	}
-	return fmt.Sprintf("| [`%s`](../internal/feature/%[1]s/doc.go) | %s | %s | %s |",
+	return fmt.Sprintf("| [`%s`](../../internal/feature/%[1]s/doc.go) | %s | %s | %s |",
 		name, does[1], paragraph("Feature level"), strings.Join(pages, ", "))
 }
 

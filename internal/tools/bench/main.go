@@ -19,7 +19,7 @@
 //	vm/run --steady -- bin/bench -instructions -data-path auto
 //	vm/run --steady --cables 4 -- bin/bench -virtio -data-path auto
 //
-// It prints Markdown. 'make bench' puts it into docs/PERFORMANCE.md, whose text is in
+// It prints Markdown. 'make bench' puts it into docs/reference/performance.md, whose text is in
 // page.md. It needs root, iperf3, wrk and dnsperf (scripts/setup installs them).
 package main
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// template is docs/PERFORMANCE.md without its figures. A line {{NAME}} stands for the
+// template is docs/reference/performance.md without its figures. A line {{NAME}} stands for the
 // figures of the run NAME, and {{peers}} for a table that is made of other runs' figures.
 //
 //go:embed page.md

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestPage checks that docs/PERFORMANCE.md is what the template and its figures give.
+// TestPage checks that docs/reference/performance.md is what the template and its figures give.
 func TestPage(t *testing.T) {
-	b, err := os.ReadFile("../../../docs/PERFORMANCE.md")
+	b, err := os.ReadFile("../../../docs/reference/performance.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -18,10 +18,10 @@ func TestPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if page != string(b) {
-		t.Errorf("docs/PERFORMANCE.md is not what %s gives: run 'make bench RUNS=page'", templatePath)
+		t.Errorf("docs/reference/performance.md is not what %s gives: run 'make bench RUNS=page'", templatePath)
 	}
-	if picture, err := os.ReadFile("../../../docs/" + plotPath); err != nil || string(picture) != plot(verdicts(figuresOf(page))) {
-		t.Errorf("docs/%s is not what the figures give: run 'make bench RUNS=page': %v", plotPath, err)
+	if picture, err := os.ReadFile("../../../docs/reference/" + plotPath); err != nil || string(picture) != plot(verdicts(figuresOf(page))) {
+		t.Errorf("docs/reference/%s is not what the figures give: run 'make bench RUNS=page': %v", plotPath, err)
 	}
 }
 

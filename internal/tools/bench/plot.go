@@ -8,7 +8,7 @@ import (
 )
 
 // plotPath is relative to the page.
-const plotPath = "pictures/peers.svg"
+const plotPath = "../pictures/peers.svg"
 
 // plot draws a bar for each verdict, as SVG. The scale is logarithmic, so that half and double are equally long.
 func plot(all []verdict) string {

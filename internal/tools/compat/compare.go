@@ -14,7 +14,7 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-// newCall matches a new method of a generated interface. docs/api.md allows new calls.
+// newCall matches a new method of a generated interface. docs/reference/api.md allows new calls.
 var newCall = regexp.MustCompile(`^api/shoal/v1/shoalv1connect\.\w+(Client|Handler)\.\w+: added$`)
 
 // compare returns an error for each incompatible change from the list old to the list now whose message
@@ -36,7 +36,7 @@ func compare(old, now string, exceptions []string) error {
 	}
 	for _, e := range exceptions {
 		if !slices.ContainsFunc(changes, func(c string) bool { return strings.HasPrefix(c, e) }) {
-			errs = append(errs, fmt.Errorf("exception %q is stale: remove it from releases.go and docs/upgrade.md", e))
+			errs = append(errs, fmt.Errorf("exception %q is stale: remove it from releases.go and docs/operate/upgrade.md", e))
 		}
 	}
 	return errors.Join(errs...)

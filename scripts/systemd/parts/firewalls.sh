@@ -25,13 +25,13 @@ two_nodes() { boot node1 node2; install_deb node1; install_deb node2; everything
 manual() { grep -E -- "$2" "docs/$1" || fail "docs/$1 has no line like $2"; }
 
 two_nodes
-both "apt-get -qq install ufw; $(manual install.md '^ufw allow ')
+both "apt-get -qq install ufw; $(manual start/install.md '^ufw allow ')
   ufw --force enable"
 await "doctor names ufw" advice node2 iptables
 for node in node1 node2; do must $node "$(advice $node iptables)"; done
 await "all works with doctor's command" works
 for node in node1 node2; do
-  manual publish.md '^(:ufw-user-input|-A ufw-after-forward) ' | on $node 'cat > /run/rules; sed -i "/^# End required lines/r /run/rules" /etc/ufw/after.rules'
+  manual guides/publish.md '^(:ufw-user-input|-A ufw-after-forward) ' | on $node 'cat > /run/rules; sed -i "/^# End required lines/r /run/rules" /etc/ufw/after.rules'
 done
 outlasts "ufw reload" "systemctl restart ufw"
 discard node1 node2
@@ -40,12 +40,12 @@ ok "ufw"
 two_nodes
 both "apt-get -qq install firewalld; systemctl start firewalld; firewall-cmd --state"
 await "doctor names the closed ports" on node2 '{ shoal doctor || true; } | grep "firewalld.*4789/udp"'
-both "$(manual install.md '^firewall-cmd ' | grep -v shoal-wg)"
+both "$(manual start/install.md '^firewall-cmd ' | grep -v shoal-wg)"
 await "doctor names firewalld" advice node2 firewall-cmd
 for node in node1 node2; do must $node "$(advice $node firewall-cmd)"; done
 await "the nodes are ready" ready 2
 await "doctor names the interfaces of WireGuard" on node2 '{ shoal doctor || true; } | grep "firewall.*shw0"'
-both "$(manual install.md '^firewall-cmd .*(shoal-wg|--reload)')"
+both "$(manual start/install.md '^firewall-cmd .*(shoal-wg|--reload)')"
 must node1 shoal svc rebalance web
 await "all works with doctor's command" works
 outlasts "firewall-cmd --reload" "systemctl restart firewalld"

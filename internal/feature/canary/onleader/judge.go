@@ -9,7 +9,7 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Limits of the rules, which docs/canaries.md states.
+// Limits of the rules, which docs/guides/canaries.md states.
 const (
 	// fewSamples is the number of requests or connections below which an error rate says little.
 	fewSamples = 20

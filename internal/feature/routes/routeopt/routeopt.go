@@ -38,7 +38,7 @@ const TLS13 = "1.3"
 // DefaultCookie is the name of the sticky cookie of a route that names none.
 const DefaultCookie = "shoal-replica"
 
-// Options are the options of a route, in the order in which the proxy applies them. docs/route-options.md describes
+// Options are the options of a route, in the order in which the proxy applies them. docs/reference/route-options.md describes
 // each.
 type Options struct {
 	Match     string

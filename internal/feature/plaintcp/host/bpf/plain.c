@@ -1,4 +1,4 @@
-// The programs of plain TCP. docs/plain-tcp.md has the design.
+// The programs of plain TCP. docs/guides/plain-tcp.md has the design.
 
 #include "segment.h"
 
