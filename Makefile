@@ -1,11 +1,10 @@
 # Shoal. "make help" lists what there is.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
-VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-LDFLAGS := -s -w -X main.version=$(VERSION)
+LDFLAGS := -s -w
 
 .PHONY: FORCE check test-scenarios test-days test-fuzz test-all test-lint test-compat test-behaviour test-unit-long test-vm-long test-advised test-race test-upgrade test-demo test-systemd test-mutants
-.PHONY: ui ui-pictures ebpf test-long test-data test-clients test-windows test-kubernetes kind record-swarm test-kernels vms test-vms test-compose deb rpm tarball test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
+.PHONY: ui ui-pictures ebpf test-long test-data test-clients test-windows test-kubernetes kind record-swarm test-kernels vms test-vms test-compose deb rpm tarball release govulncheck test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
 
 help: ## show this
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-16s %s\n", $$1, $$2}'
@@ -172,6 +171,14 @@ rpm: ## the same as an RPM package
 tarball: ## the same for other distributions, with an install script; and the command for macOS and Windows
 	@command -v python3 >/dev/null || scripts/setup demo
 	@scripts/package tarball
+
+release: ## bin/release: all packages, the modules with their licences, the notes and the checksums
+	@command -v python3 >/dev/null || scripts/setup demo
+	@scripts/release
+
+VULNDB ?= https://vuln.go.dev
+govulncheck: ## known vulnerabilities that Shoal's code can reach; needs Go's database (VULNDB=file:///DIR: a copy)
+	CGO_ENABLED=0 go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -db '$(VULNDB)' ./cmd/shoal ./client/...
 
 test-package: ## packages: reproducible, lintian, installed, upgraded, removed, purged
 	@scripts/test package

@@ -25,6 +25,7 @@ require (
 	github.com/docker/cli v29.7.2+incompatible // later versions compile JSON schemas at each start of the binary
 	github.com/docker/go-connections v0.8.2
 	github.com/docker/go-units v0.5.0
+	github.com/google/licensecheck v0.3.1
 	github.com/google/nftables v0.3.0
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/golang-lru/v2 v2.0.7

@@ -39,6 +39,7 @@ contents:
   - {src: bin/package/stage/changelog.gz, dst: /usr/share/doc/shoal/changelog.gz, file_info: {mode: 0644}, packager: deb}
   - {src: bin/package/stage/app.conflist, dst: /usr/share/doc/shoal/examples/app.conflist, file_info: {mode: 0644}}
   - {src: bin/package/stage/sbom.txt, dst: /usr/share/doc/shoal/sbom.txt, file_info: {mode: 0644}}
+  - {src: bin/package/stage/licenses.txt, dst: /usr/share/doc/shoal/licenses.txt, file_info: {mode: 0644}}
   - {src: bin/package/stage/lintian, dst: /usr/share/lintian/overrides/shoal, file_info: {mode: 0644}, packager: deb}
 overrides:
   deb:

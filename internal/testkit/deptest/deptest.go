@@ -87,6 +87,8 @@ var Rules = slices.Concat(byFolder(), []Rule{
 	{From: "...", To: "github.com/spf13/cobra", Except: []string{"./cmd/shoal/..."}, Why: "the command line is cmd/shoal's"},
 	{From: "...", To: "golang.org/x/exp/apidiff", Except: []string{"./internal/tools/compat"},
 		Why: "only compat compares exported names"},
+	{From: "...", To: "github.com/google/licensecheck", Except: []string{"./internal/tools/licenses"},
+		Why: "its texts are large, and only the packages' build needs them"},
 	{From: "./internal/tools/compat", To: "./...", Why: "the checker must build when what it checks doesn't"},
 	{From: "...", To: "testing", Why: "no test code in the binary"},
 })

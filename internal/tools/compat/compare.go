@@ -36,7 +36,7 @@ func compare(old, now string, exceptions []string) error {
 	}
 	for _, e := range exceptions {
 		if !slices.ContainsFunc(changes, func(c string) bool { return strings.HasPrefix(c, e) }) {
-			errs = append(errs, fmt.Errorf("exception %q is stale: remove it from releases.go and docs/operate/upgrade.md", e))
+			errs = append(errs, fmt.Errorf("exception %q is stale: remove it from releases.go and CHANGELOG.md", e))
 		}
 	}
 	return errors.Join(errs...)

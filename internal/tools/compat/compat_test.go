@@ -123,14 +123,14 @@ func TestExceptions(t *testing.T) {
 }
 
 func TestExceptionsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/operate/upgrade.md")
+	page, err := os.ReadFile("../../../CHANGELOG.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, r := range releases {
 		for _, e := range r.exceptions {
 			if name, _, _ := strings.Cut(e, ":"); !strings.Contains(string(page), "`"+name+"`") {
-				t.Errorf("docs/operate/upgrade.md doesn't list %s", name)
+				t.Errorf("CHANGELOG.md doesn't list %s", name)
 			}
 		}
 	}

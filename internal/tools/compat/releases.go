@@ -10,7 +10,7 @@ var lists embed.FS
 // release is a commit that users have written programs for.
 type release struct {
 	commit string
-	// exceptions are the beginnings of the messages of changes that can't be undone. docs/operate/upgrade.md lists them.
+	// exceptions are the beginnings of the messages of changes that can't be undone. CHANGELOG.md lists them.
 	exceptions []string
 }
 

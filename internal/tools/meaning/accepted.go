@@ -27,10 +27,10 @@ func judge(found []difference, list, manual string) error {
 		case text == "" || text[0] == '#':
 		case line[0] != ' ':
 			if explained = true; !strings.Contains(manual, text) {
-				errs = append(errs, fmt.Errorf("docs/operate/upgrade.md lacks the words %q of accepted.txt", text))
+				errs = append(errs, fmt.Errorf("CHANGELOG.md lacks the words %q of accepted.txt", text))
 			}
 		case !explained:
-			errs = append(errs, fmt.Errorf("%q in accepted.txt follows no words of docs/operate/upgrade.md", text))
+			errs = append(errs, fmt.Errorf("%q in accepted.txt follows no words of CHANGELOG.md", text))
 		default:
 			pattern, used := regexp.MustCompile("^"+strings.ReplaceAll(regexp.QuoteMeta(text), `\*`, ".*")+"$"), false
 			for i, d := range found {
@@ -51,5 +51,5 @@ func judge(found []difference, list, manual string) error {
 	if len(errs) == 0 {
 		return nil
 	}
-	return fmt.Errorf("restore the meaning, or describe the change in docs/operate/upgrade.md and in %s/accepted.txt:\n%w", home, errors.Join(errs...))
+	return fmt.Errorf("restore the meaning, or describe the change in CHANGELOG.md and in %s/accepted.txt:\n%w", home, errors.Join(errs...))
 }

@@ -5,7 +5,8 @@
 //	meaning BINARY                  compare; the exit status is 1 if a difference isn't accepted
 //	meaning record COMMIT BINARY    record what the build of a released commit does
 //
-// cases has the stack files. accepted.txt lists the known differences, each with its words in docs/operate/upgrade.md.
+// cases has the stack files. accepted.txt lists the known differences, each with its words in CHANGELOG.md or
+// docs/operate/upgrade.md.
 package main
 
 import (
@@ -88,13 +89,14 @@ func check(ctx context.Context, s *site) error {
 		fmt.Printf("compat: compared %d stacks and %d fields of Docker's answers with %s\n", count, len(old), commit)
 	}
 	list, err := os.ReadFile(filepath.Join(home, "accepted.txt"))
-	manual, other := os.ReadFile("docs/operate/upgrade.md")
-	if err := errors.Join(err, other); err != nil {
+	changelog, changelogErr := os.ReadFile("CHANGELOG.md")
+	steps, stepsErr := os.ReadFile("docs/operate/upgrade.md")
+	if err := errors.Join(err, changelogErr, stepsErr); err != nil {
 		return err
 	}
-	if err := judge(found, string(list), string(manual)); err != nil {
+	if err := judge(found, string(list), string(changelog)+string(steps)); err != nil {
 		return err
 	}
-	fmt.Println("compat: ok: docs/operate/upgrade.md lists all changes of meaning")
+	fmt.Println("compat: ok: the changelog and the upgrade steps list all changes of meaning")
 	return nil
 }
