@@ -11,5 +11,5 @@
 //
 // Feature level: 6 and 20.
 //
-// Manual: docs/guides/networks.md.
+// Manual: docs/guides/encryption.md.
 package encryption
