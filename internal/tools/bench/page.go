@@ -14,7 +14,7 @@ import (
 )
 
 // template is docs/reference/performance.md without its figures. A line {{NAME}} stands for the
-// figures of the run NAME, and {{peers}} for a table that is made of other runs' figures.
+// figures of the run NAME.
 //
 //go:embed page.md
 var template string
@@ -68,7 +68,6 @@ func render(template, old string, runs map[string]string) (string, error) {
 	}
 	all := figuresOf(old)
 	maps.Copy(all, runs)
-	all["peers"] = verdictTable(verdicts(all))
 	var missing []string
 	page := slot.ReplaceAllStringFunc(template, func(line string) string {
 		name := strings.Trim(strings.TrimSpace(line), "{}")

@@ -1,19 +1,18 @@
 package main
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-// comparison is a row of the page's first table. Its figures come from a table of a run.
+// comparison is a bar of the page's picture. Its figures come from a table of a run.
 type comparison struct {
 	what, peer string
 	run        string
 	table      string // how its first line begins
 	column     string
-	// How the rows of Shoal and its peer begin. If one is "", the run has a ratio to that side, which this table takes.
+	// How the rows of Shoal and its peer begin. If one is "", the run has a ratio to that side, which the bar takes.
 	ours, theirs string
 	less         bool // is better
 }
@@ -125,13 +124,4 @@ func (c comparison) cell(run, row string) float64 {
 		}
 	}
 	return 0
-}
-
-func verdictTable(all []verdict) string {
-	var t strings.Builder
-	t.WriteString("| what | peer | Shoal is so many times as good |\n|---|---|---|\n")
-	for _, v := range all {
-		fmt.Fprintf(&t, "| %s | %s | %.2f |\n", v.what, v.peer, v.times)
-	}
-	return t.String()
 }
