@@ -68,15 +68,12 @@ func (s *Nodes) ListNodes(_ context.Context, req *connect.Request[shoalv1.ListNo
 func (s *Nodes) List(st *state.State, req *shoalv1.ListNodesRequest) (*shoalv1.ListNodesResponse, error) {
 	resp := &shoalv1.ListNodesResponse{}
 	ns, err := leader.Pick(req.Refs, st.Nodes, st.Node)
-	dark, port := s.cfg.Reach.Unreached(st), 0
-	if c, ok := st.Cluster(); ok {
-		port = c.DataPathPort
-	}
+	dark := s.cfg.Reach.Unreached(st)
 	for _, n := range ns {
 		info := s.Info(n)
 		info.Findings = s.cfg.Faults.OfNode(st, n)
 		info.Unreached, info.Ways = dark[n.ID], s.cfg.Ways.Of(n)
-		if text := pathText(st, n, info.Unreached, port); text != "" {
+		if text := pathText(st, n, info.Unreached); text != "" {
 			info.Message = strings.TrimPrefix(info.Message+"; "+text, "; ")
 		}
 		resp.Nodes = append(resp.Nodes, info)

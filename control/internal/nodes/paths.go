@@ -72,21 +72,25 @@ func pathsOf(r *shoalv1.ReportRequest) reach.Report {
 }
 
 // pathText returns what lists say of a node's data path, or "". unreached has the names of nodes.
-func pathText(st *state.State, n spec.Node, unreached []string, port int) string {
+func pathText(st *state.State, n spec.Node, unreached []string) string {
 	knowsWhy := func(n spec.Node) bool { return n.CutOff != nil && n.CutOff.Cause.Code != cause.NoPath }
 	if knowsWhy(n) && n.Status == spec.NodeReady {
 		return cause.Text(n.CutOff.Cause)
 	}
+	cluster, _ := st.Cluster()
 	return unreachedText(slices.DeleteFunc(slices.Clone(unreached), func(name string) bool {
 		other, err := st.Node(name)
 		return err == nil && knowsWhy(other) && len(other.CutOff.Networks) == 0
-	}), port)
+	}), cluster)
 }
 
 // unreachedText names the nodes that one node exchanges no packets with. It returns "" if there are none.
-func unreachedText(names []string, port int) string {
+func unreachedText(names []string, c state.Cluster) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("no data path to %s: open %d/udp between them", spec.Few(names), port)
+	if c.Mesh { // VXLAN passes inside of WireGuard, so opening its port would only do harm
+		return fmt.Sprintf("no data path to %s: run 'shoal doctor' on both", spec.Few(names))
+	}
+	return fmt.Sprintf("no data path to %s: open %d/udp between them", spec.Few(names), c.DataPathPort)
 }
