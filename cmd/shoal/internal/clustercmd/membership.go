@@ -116,7 +116,7 @@ In a cluster with the mesh, HOST can be any node that this one reaches, and this
 open port.
 
 With --rejoin, a node that is in the cluster already learns where a manager is now. That needs
-no token. It is only needed if all nodes have got other addresses at once.`,
+no token. Use it if all nodes have new addresses, or after a restore at a new address.`,
 		Example: `  shoal join --token SHOAL-1-… 192.0.2.1
   shoal join --token SHOAL-1-… --advertise-addr 192.0.2.2 192.0.2.1:2377`,
 		Args: cli.Exactly(1),
