@@ -69,7 +69,7 @@ func (s site) visit(ports ...string) *visitors {
 const synTimeout = 900 * time.Millisecond
 
 // request makes one request on a new connection. A SYN that got no answer counts as a failure. A SYN that a replica's
-// closed connection has answered is repeated at once, and is none: see "Limits of the fast path" in ARCHITECTURE.md.
+// closed connection has answered is repeated at once, and is none: see "Limits of the fast path" in docs/design/fast-path.md.
 func (v *visitors) request(to netip.AddrPort) error {
 	ctx, cancel := context.WithTimeout(v.Context(), 10*time.Second)
 	defer cancel()

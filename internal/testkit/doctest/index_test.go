@@ -1,16 +1,18 @@
 package doctest
 
 import (
+	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 )
 
-func read(t *testing.T, path string) string {
+func read(t *testing.T, file string) string {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join("../../..", path))
+	b, err := os.ReadFile(filepath.Join("../../..", file))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,15 +21,24 @@ func read(t *testing.T, path string) string {
 
 func TestIndexListsEveryPage(t *testing.T) {
 	index := read(t, "docs/README.md")
-	pages, err := filepath.Glob("../../../docs/*.md")
+	docs := os.DirFS("../../../docs")
+	pages, err := fs.Glob(docs, "*/*.md")
 	if err != nil || len(pages) < 20 {
 		t.Fatalf("found %d pages, want all of docs/: %v", len(pages), err)
 	}
 	for _, page := range pages {
-		name := filepath.Base(page)
-		if n := strings.Count(index, "\n| ["+name+"]("+name+") | "); n != 1 && name != "README.md" {
-			t.Errorf("docs/README.md has %d rows for %s, want one in the group of the reader's task", n, name)
+		folder := path.Dir(page)
+		_, group, _ := strings.Cut(index, "
+## "+strings.ToUpper(folder[:1])+folder[1:]+"
+")
+		group, _, _ = strings.Cut(group, "
+## ")
+		if n := strings.Count(group, "]("+page+") | "); n != 1 {
+			t.Errorf("docs/README.md has %d rows for %s below its folder's heading, want one", n, page)
 		}
+	}
+	if loose, err := fs.Glob(docs, "*.md"); err != nil || len(loose) != 1 {
+		t.Errorf("docs/ has the pages %v, want only README.md outside of its folders: %v", loose, err)
 	}
 }
 

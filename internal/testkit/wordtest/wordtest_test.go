@@ -20,7 +20,7 @@ var tree = os.DirFS("../../..")
 var notProduct = regexp.MustCompile(`^(\.\w.*|bench|integration|lab|vm|ui/web|internal/(testkit|tools|diagnosis/cause/oldtext))$|` +
 	`(test|testdata|_test\.go|\.pb\.go)$`)
 
-const advice = `decide by a cause instead: see "Add a cause" in CONTRIBUTING.md`
+const advice = `decide by a cause instead: see "Add a cause" in docs/design/extending.md`
 
 func TestNoDecisionByWords(t *testing.T) {
 	set, files, constants := token.NewFileSet(), map[string]*ast.File{}, Constants{}

@@ -64,7 +64,7 @@ var exceptions = []struct {
 }
 
 // TestEveryField carries a value of each field of spec.ServiceSpec through each way. It names every way that a field
-// doesn't go, with the file to edit. CONTRIBUTING.md has the steps, under "Add a service setting".
+// doesn't go, with the file to edit. docs/design/extending.md has the steps, under "Add a service setting".
 func TestEveryField(t *testing.T) {
 	all := allFields()
 	created, updated, deployed := createExamples(t), updateExamples(t), stackExamples(t)

@@ -45,7 +45,7 @@ type Limits struct {
 	Dismiss          time.Duration // for one more request, at an address that the node has given up
 }
 
-// DefaultLimits returns the limits that docs/guides/routes.md states.
+// DefaultLimits returns the limits that docs/reference/limits.md states.
 func DefaultLimits() Limits {
 	return Limits{
 		Header: 10 * time.Second, Idle: 2 * time.Minute, Stall: time.Minute,
