@@ -28,11 +28,8 @@ func TestIndexListsEveryPage(t *testing.T) {
 	}
 	for _, page := range pages {
 		folder := path.Dir(page)
-		_, group, _ := strings.Cut(index, "
-## "+strings.ToUpper(folder[:1])+folder[1:]+"
-")
-		group, _, _ = strings.Cut(group, "
-## ")
+		_, group, _ := strings.Cut(index, "\n## "+strings.ToUpper(folder[:1])+folder[1:]+"\n")
+		group, _, _ = strings.Cut(group, "\n## ")
 		if n := strings.Count(group, "]("+page+") | "); n != 1 {
 			t.Errorf("docs/README.md has %d rows for %s below its folder's heading, want one", n, page)
 		}
