@@ -165,8 +165,8 @@ func testDockerImages(t *testing.T, s *registry) {
 	says([]string{"load", "-i", file}, "Loaded image: "+name)
 	says([]string{"load", "-q", "-i", file}, "Loaded image: "+name)
 
-	// Containers are made by managers, for every node.
-	if out, err := dockerAt(t, s.Lab, 1)("run", "--rm", name); err == nil || !strings.Contains(out, "This node is not a swarm manager") || !strings.Contains(out, "docker run") {
+	// A worker pulls the image, and runs it.
+	if out, err := dockerAt(t, s.Lab, 1)("run", "--rm", name); err != nil || !strings.Contains(out, "from the image") {
 		t.Errorf("run at a worker: %v: %s", err, out)
 	}
 }
