@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/shoalnet/shoal/spec"
@@ -827,12 +826,4 @@ func (c *cluster) checkReplay(cuts ...int) {
 			c.Fatalf("replay with restore at %d plans otherwise", cut)
 		}
 	}
-}
-
-func folds(names map[string]string) map[string]int {
-	out := map[string]int{}
-	for n := range names {
-		out[strings.ToLower(n)]++
-	}
-	return out
 }
