@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/health"
 	"github.com/shoalnet/shoal/agent/internal/journal"
+	"github.com/shoalnet/shoal/agent/internal/manager"
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/solo"
@@ -159,7 +160,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.log.Info("agent started", "id", id.NodeID, "version", a.cfg.Version, "socket", a.cfg.Socket,
 		"data_path", a.cfg.VIP.Name(), "data_path_reason", a.cfg.VIPReason)
 	if resume {
-		err := a.resume(ctx)
+		err := a.resume(ctx, nil)
 		a.mu.Unlock()
 		if err != nil {
 			return err
@@ -217,13 +218,12 @@ func (a *Agent) replace(ctx context.Context, s address.End) error {
 	a.memberR.Lock()
 	a.unfit = s.Err
 	a.memberR.Unlock()
-	return a.resume(ctx)
+	return a.resume(ctx, m.manager)
 }
 
-// resume continues the life in the cluster of node.json. The addresses may
-// take a while to come up after a boot. a.mu is held, but not between two tries, so that the node
-// can leave.
-func (a *Agent) resume(ctx context.Context) error {
+// resume continues the life in the cluster of node.json. The addresses may take a while to come up after a boot. a.mu is
+// held, but not between two tries, so that the node can leave. before is that of the stopped member, or nil.
+func (a *Agent) resume(ctx context.Context, before *manager.Host) error {
 	if a.unfit != nil {
 		a.log.Error("can't start this node's cluster services", "error", a.unfit)
 		return nil
@@ -282,7 +282,7 @@ func (a *Agent) resume(ctx context.Context) error {
 	a.setStartError(nil)
 	m.serve(a.handler(false))
 	if a.identity().Role == spec.RoleManager {
-		m.manager.Resume()
+		m.manager.Resume(before)
 	}
 	if err := m.start(); err != nil {
 		m.stop()

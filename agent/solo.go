@@ -73,7 +73,7 @@ func (a *Agent) openSolo(ctx context.Context, next *identity.Identity, autolock 
 	if err == nil {
 		a.setIdentity(next)
 	}
-	if err = errors.Join(err, a.resume(ctx)); err != nil {
+	if err = errors.Join(err, a.resume(ctx, m.manager)); err != nil {
 		return nil, err
 	}
 	if m, err = a.need(ctx); err != nil {

@@ -89,10 +89,17 @@ func (h *Host) beginAnew() error {
 	return control.Admission{Term: resp.Msg.Term, Leader: resp.Msg.Leader, Index: resp.Msg.Index}.Begin(h.cfg.DataDir, h.cfg.Self().NodeID)
 }
 
-// Resume calls Keep for a node that was a manager before its agent started.
-func (h *Host) Resume() {
+// Resume calls Keep for a node that was a manager before this Host was created. If the agent has had another
+// Host, which has stopped, that is before: an unlocked log then stays unlocked.
+func (h *Host) Resume(before *Host) {
+	var key []byte
+	if before != nil {
+		before.mu.Lock()
+		key = before.sealKey
+		before.mu.Unlock()
+	}
 	h.mu.Lock()
-	h.voted = true
+	h.voted, h.sealKey = true, key
 	h.mu.Unlock()
 	h.Keep()
 }
