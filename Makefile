@@ -1,7 +1,7 @@
 # Shoal. "make help" lists what there is.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
-LDFLAGS := -s -w
+LDFLAGS := -s -w -X main.version=$(shell scripts/version)
 
 .PHONY: FORCE check test-scenarios test-days test-fuzz test-all test-lint test-compat test-behaviour test-unit-long test-vm-long test-advised test-race test-upgrade test-demo test-systemd test-mutants
 .PHONY: ui ui-pictures ebpf test-long test-data test-clients test-windows test-kubernetes kind record-swarm test-kernels vms test-vms test-compose deb rpm tarball release govulncheck test-package help build test test-unit test-vet test-e2e test-vm chaos bench scale demo lab generate fmt clean setup
