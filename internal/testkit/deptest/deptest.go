@@ -1,5 +1,5 @@
 // Package deptest says which package of Shoal may import what, and why. Its test
-// holds the tree against it; the arrows are drawn in docs/design/ARCHITECTURE.md.
+// holds the tree against it; the arrows are drawn in docs/ARCHITECTURE.md.
 package deptest
 
 import (

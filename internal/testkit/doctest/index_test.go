@@ -6,6 +6,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -34,8 +35,8 @@ func TestIndexListsEveryPage(t *testing.T) {
 			t.Errorf("docs/README.md has %d rows for %s below its folder's heading, want one", n, page)
 		}
 	}
-	if loose, err := fs.Glob(docs, "*.md"); err != nil || len(loose) != 1 {
-		t.Errorf("docs/ has the pages %v, want only README.md outside of its folders: %v", loose, err)
+	if loose, err := fs.Glob(docs, "*.md"); err != nil || !slices.Equal(loose, []string{"ARCHITECTURE.md", "README.md"}) {
+		t.Errorf("docs/ has the pages %v, want only the map and the index outside of its folders: %v", loose, err)
 	}
 }
 
