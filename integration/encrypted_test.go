@@ -120,6 +120,21 @@ func TestEncryptedTraffic(t *testing.T) {
 	}
 }
 
+// TestFirstEncryptedRequests: a new service answers all nodes at once. A published port makes them start their
+// handshakes together, and between distant nodes these cross.
+func TestFirstEncryptedRequests(t *testing.T) {
+	t.Parallel()
+	s := own(t, "shake", lab.Options{Nodes: 3, Sites: []lab.Site{
+		{Name: "a", Nodes: []string{"node2"}, NAT: lab.NATOpen, Delay: 20 * time.Millisecond},
+		{Name: "b", Nodes: []string{"node3"}, NAT: lab.NATOpen, Delay: 20 * time.Millisecond},
+	}})
+	s.ok("node1", "shoal net create --opt encrypted app")
+	s.whoami("web", 3, "--network app --publish 8080:80")
+	for _, node := range []string{"node2", "node1"} {
+		s.fair("from "+node, s.parseLoad(s.ok(node, "shoal run --rm --network app -- %s/load -n 6 http://web/", bin)), 3)
+	}
+}
+
 // TestEncryptedNetwork: nobody on the underlay can read a packet of an encrypted network, from
 // its creation on, while a node joins, keys are rotated, and agents and nodes die and come
 // back. Connections survive a rotation.

@@ -76,7 +76,7 @@ func (t Target) Apply(ctx context.Context, op reconcile.Op) error {
 
 // Diff implements reconcile.Target. Between the very two of which it had nothing to say
 // it has nothing to say again; that is each pass in which nothing happened.
-func (t Target) Diff(want, have State, _ time.Time) ([]reconcile.Op, time.Time) {
+func (t Target) Diff(want, have State, now time.Time) ([]reconcile.Op, time.Time) {
 	q := t.quiet
 	if want.Is(q.want) && have.Is(q.have) {
 		return nil, time.Time{}
@@ -91,6 +91,9 @@ func (t Target) Diff(want, have State, _ time.Time) ([]reconcile.Op, time.Time) 
 	}
 	if *q = (quiet{}); len(ops) == 0 {
 		*q = quiet{want, have}
+	}
+	if slices.ContainsFunc(ops, greets) {
+		return ops, now.Add(HandshakeCheck)
 	}
 	return ops, time.Time{}
 }

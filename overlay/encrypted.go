@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -62,6 +64,16 @@ type WGPeer struct {
 	// packet to new keys needn't wait for a handshake.
 	Alive bool
 	Fault string // observed only
+}
+
+// HandshakeCheck is how soon a pass follows one that has begun a handshake. It sees whether that needs a repeat.
+const HandshakeCheck = 500 * time.Millisecond
+
+// greets reports whether an operation may begin a handshake.
+func greets(op reconcile.Op) bool {
+	o, _ := op.(Op)
+	p, _ := o.Target.(WGPeer)
+	return o.Verb == Put && p.Alive
 }
 
 type (

@@ -303,7 +303,7 @@ suite_kernels() {
           'integration:TestDefaults' 'integration:TestPlainTCP' 'integration:TestFullConntrack' -- 'integration:TestFastPathChangesOnlySpeed';;
       fast) slow guests "kernel-$kernel" 'fastpath/tc:Test[A-P].*' -- 'fastpath/tc:Test[^A-P].*';;
       rest)
-        slow guests "kernel-$kernel" 'vip/ipvs' 'overlay/vxlan:TestKernelConforms TestDropsAreCounted TestEncrypted TestConverted TestSourceChanges' -- \
+        slow guests "kernel-$kernel" 'vip/ipvs' 'overlay/vxlan:TestKernelConforms TestDropsAreCounted TestEncrypted TestEncryptedHandshakeIsLost TestConverted TestSourceChanges' -- \
           "ingress/nft:$ingress_tests:^ipvs\$";;
       *) echo "test: unknown part kernels:$kernel/$part: use cluster, fast or rest" >&2; false;;
     esac || return; done

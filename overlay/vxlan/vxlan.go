@@ -288,7 +288,7 @@ func (d *Dataplane) put(ctx context.Context, op overlay.Op) error {
 	case overlay.WireGuard:
 		return d.putWireGuard(o, op.Replace)
 	case overlay.WGPeer:
-		return d.putWGPeer(o)
+		return d.putWGPeer(o, op.Have)
 	case overlay.Namespace:
 		return d.putNamespace(o)
 	case overlay.Sysctl:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -87,8 +88,9 @@ type wireGuard struct {
 	// keys are private, by generation. A device that somebody deleted gets the one that the
 	// others know.
 	keys map[uint64]wgtypes.Key
-	// unheard are the peers that should answer and don't, as last seen.
-	unheard atomic.Pointer[[]netip.Addr]
+	// unheard are the peers that should answer and don't, as last seen, and those that were added since.
+	unheard    atomic.Pointer[[]netip.Addr]
+	handshakes handshakes
 
 	processes map[string]*encryptionprocess.Device // of the TUN devices, by name
 	kind      atomic.Value                         // string: of the newest device, as last seen
@@ -142,6 +144,7 @@ func (d *Dataplane) wgGeneration(l netlink.Link) (uint64, bool) {
 func (d *Dataplane) observeWireGuard(have *overlay.State, want overlay.State, host *place) error {
 	keys := map[uint64]spec.PeerKey{}
 	var unheard []netip.Addr
+	silent := map[wgtypes.Key]bool{}
 	kind, newest := "", uint64(0)
 	defer func() { d.wg.unheard.Store(&unheard); d.wg.kind.Store(kind) }()
 	for name, l := range host.links {
@@ -198,11 +201,15 @@ func (d *Dataplane) observeWireGuard(have *overlay.State, want overlay.State, ho
 				p.Endpoint = w.Endpoint // behind a NAT, or at another of its addresses
 			}
 			if p.Alive && time.Since(dev.Peers[i].LastHandshakeTime) > sessionLife {
-				unheard = append(unheard, p.Addr)
+				unheard, silent[p.Public] = append(unheard, p.Addr), true
+				if d.wg.handshakes.overdue(dev.PublicKey, p.Public, time.Now()) {
+					p.Fault = unanswered
+				}
 			}
 			have.Add(p)
 		}
 	}
+	maps.DeleteFunc(d.wg.handshakes, func(peer wgtypes.Key, _ handshake) bool { return !silent[peer] })
 	// What others are told of is what is wanted.
 	for g, k := range keys {
 		if w, ok := want.Get(overlay.WireGuard{Dev: overlay.WireGuardDev(g)}.Key()).(overlay.WireGuard); ok && w.Generation == g && w.Port == k.Port {
@@ -355,7 +362,15 @@ func (d *Dataplane) setPeer(dev string, p wgtypes.PeerConfig) error {
 	return d.configureKernel(dev, wgtypes.Config{Peers: []wgtypes.PeerConfig{p}})
 }
 
-func (d *Dataplane) putWGPeer(o overlay.WGPeer) error {
+// putWGPeer adds or mends a peer. have is the observed one, or nil.
+func (d *Dataplane) putWGPeer(o overlay.WGPeer, have overlay.Object) error {
+	was, _ := have.(overlay.WGPeer)
+	repeats := was.Fault == unanswered
+	if repeats {
+		if err := d.delWGPeer(o); err != nil {
+			return fmt.Errorf("remove silent peer %s of WireGuard device %s: %w", o.Addr, o.Dev, err)
+		}
+	}
 	alive := time.Duration(0)
 	if o.Alive {
 		alive = keepalive
@@ -372,7 +387,22 @@ func (d *Dataplane) putWGPeer(o overlay.WGPeer) error {
 	if err := d.setPeer(o.Dev, p); err != nil {
 		return fmt.Errorf("set peer %s of WireGuard device %s: %w", o.Addr, o.Dev, err)
 	}
+	if o.Alive && (repeats || !was.Alive) {
+		d.greeted(o, repeats)
+	}
 	return nil
+}
+
+// greeted notes that WireGuard has begun a handshake with a peer, which counts as unheard until the next reading.
+func (d *Dataplane) greeted(o overlay.WGPeer, repeated bool) {
+	if d.wg.handshakes == nil {
+		d.wg.handshakes = handshakes{}
+	}
+	d.wg.handshakes.start(o.Public, repeated, time.Now())
+	if !repeated {
+		unheard := append(d.Unheard(), o.Addr) // readers have a shorter slice
+		d.wg.unheard.Store(&unheard)
+	}
 }
 
 func (d *Dataplane) delWGPeer(o overlay.WGPeer) error {

@@ -1,11 +1,13 @@
 package paths
 
 import (
+	"context"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -51,6 +53,16 @@ func (t *tunnels) silent(d time.Duration) (out []netip.Addr) {
 	return out
 }
 
+// anyNew reports whether one of some silent addresses has not had its time to answer.
+func (t *tunnels) anyNew(unheard []netip.Addr) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(unheard, func(a netip.Addr) bool {
+		since, known := t.since[a]
+		return !known || t.read.Sub(since) < silentAfter
+	})
+}
+
 // fail reports whether several nodes should answer by WireGuard, and all have been silent for at least some time.
 // Only the keys in use count: while they change, a node has a second tunnel to each other one.
 func (t *tunnels) fail(v *spec.View, d time.Duration) bool {
@@ -82,6 +94,17 @@ func (w *Watcher) Observed() {
 
 // Unheard returns the addresses inside of WireGuard that have had time to answer, and don't.
 func (w *Watcher) Unheard() []netip.Addr { return w.tunnels.silent(silentAfter) }
+
+// awaitHandshakes waits until the new tunnels work, or have had their time. Probes pass WireGuard only if all networks do.
+func (w *Watcher) awaitHandshakes(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, silentAfter)
+	defer cancel()
+	for pause := 2 * pathHurry; w.cfg.Unheard != nil && w.tunnels.anyNew(w.cfg.Unheard()); pause = min(2*pause, pathTick) {
+		if w.cfg.Reread(); !sleep.For(ctx, pause) {
+			return
+		}
+	}
+}
 
 // shakesHands reports whether a dead path may only lack its first handshake.
 func (w *Watcher) shakesHands(d darkPath) bool {

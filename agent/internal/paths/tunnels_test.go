@@ -71,3 +71,22 @@ func TestANewEncryptedPathIsReportedLate(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplicaWaitsForNewTunnels(t *testing.T) {
+	peer := []netip.Addr{spec.EncryptedAddr(2, 1).Addr()}
+	for name, c := range map[string]struct {
+		silent time.Duration // before the replica came
+		want   int           // readings
+	}{"just added": {-1, 3}, "new": {time.Second, 3}, "blocked": {silentAfter, 0}} {
+		w, readings := partnered(false), 0
+		if now := time.Now(); c.silent >= 0 {
+			w.tunnels.note(peer, now.Add(-c.silent))
+			w.tunnels.note(peer, now)
+		}
+		w.cfg.Reread = func() { readings++ }
+		w.cfg.Unheard = func() []netip.Addr { return peer[:1-readings/3] }
+		if err := w.Probed(t.Context()); err != nil || readings != c.want {
+			t.Errorf("%s: %d readings, want %d: %v", name, readings, c.want, err)
+		}
+	}
+}

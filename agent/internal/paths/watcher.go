@@ -80,9 +80,10 @@ func (w *Watcher) Follow(v *spec.View) {
 	w.traffic.follow(v)
 }
 
-// Probed waits until each path that is probed has worked, or is dead. If WireGuard reaches no node, it also waits
-// for the first handshake, or until the next report says that there is none.
+// Probed waits until each path that is probed has worked, or is dead, and briefly for new tunnels. If WireGuard reaches
+// no node, it also waits for the first handshake, or until the next report says that there is none.
 func (w *Watcher) Probed(ctx context.Context) error {
+	w.awaitHandshakes(ctx)
 	w.awaitEchoes(ctx)
 	for pause := 4 * pathHurry; w.undecided(); pause = min(2*pause, pathIdle) {
 		if w.cfg.Reread(); !sleep.For(ctx, pause) {
