@@ -52,7 +52,8 @@ func (d *Dataplane) Drops(ctx context.Context) ([]overlay.Drop, error) {
 		}
 		tables := []string{overlay.FilterTable, reserved.TablePolicy, reserved.TableIngress, reserved.TableMulticast}
 		if ns == "" {
-			tables = []string{overlay.HostTable(d.cfg.Instance), overlay.HostTable6(d.cfg.Instance), overlay.MembersTable(d.cfg.Instance), overlay.EncryptedTable(d.cfg.Instance)}
+			tables = []string{overlay.HostTable(d.cfg.Instance), overlay.HostTable6(d.cfg.Instance), overlay.MembersTable(d.cfg.Instance), overlay.EncryptedTable(d.cfg.Instance),
+				d.cfg.Instance + reserved.TableMesh, reserved.HostTable(d.cfg.Instance, reserved.TableBackends)}
 		}
 		err := d.do(ns, func() error {
 			for _, t := range tables {

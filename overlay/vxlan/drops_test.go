@@ -4,9 +4,12 @@ import (
 	"context"
 	"testing"
 
+	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/kernel/nft"
+	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/overlay/overlaytest"
 )
@@ -46,6 +49,17 @@ func TestDropsAreCounted(t *testing.T) {
 	}
 	if n := count(whySpoofed); n != 3 {
 		t.Errorf("3 packets with a source that is not the task's: %d counted", n)
+	}
+	for _, table := range []string{m.instance + reserved.TableMesh, reserved.HostTable(m.instance, reserved.TableBackends)} {
+		out := nft.At(reserved.MeshOut, nft.Join(nft.L4Proto(unix.IPPROTO_ICMP), nft.Because("feature", nft.Drop)))
+		if err := m.d.do("", nft.Ruleset{Family: nftables.TableFamilyINet, Name: table, Chains: []nft.Chain{out}}.Write); err != nil {
+			t.Fatal(err)
+		}
+		_, _ = try("ip", "netns", "exec", m.ns, "ping", "-c1", "-W0.1", m.under.Addr.String())
+		if n := count("feature"); n != 1 {
+			t.Errorf("table %s has dropped a packet: %d counted", table, n)
+		}
+		run(t, "ip netns exec %s nft delete table inet %s", m.ns, table)
 	}
 	for _, rs := range []nft.Ruleset{filterRules(overlay.Filter{Subnets: "10.0.0.0/24", Out: true, Alone: "10.0.0.1/32"}), membersRules(overlay.Members{Peers: "192.0.2.1"}), hostRules("x", &[]string{"eth0"})} {
 		for _, c := range rs.Chains {
