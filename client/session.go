@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"golang.org/x/net/http2"
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -66,7 +67,7 @@ func IsUnknownOutcome(err error) bool {
 // sent tells whether an error came from a connection, so that a request may have arrived.
 func sent(err error) bool {
 	var op *net.OpError
-	return errors.As(err, &op) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF)
+	return errors.As(err, &op) || errors.As(err, new(http2.StreamError)) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF)
 }
 
 // unknownError is the error of a change of which it could not be learned whether it was made.

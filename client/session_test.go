@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -110,6 +111,15 @@ func TestChangesOutlastAgent(t *testing.T) {
 	a.do(func() { a.cut = func() { cancel(); <-ctx.Done(); time.Sleep(50 * time.Millisecond) } })
 	if _, err := c.CreateService(ctx, &shoalv1.ServiceSpec{Name: "db"}); err == nil || !strings.Contains(err.Error(), "service db exists: see 'shoal svc ps db'") {
 		t.Error(err)
+	}
+}
+
+// An older agent resets the stream if the leader dies in the middle of an answer. That may be a client's first call.
+func TestResetOfTheFirstCall(t *testing.T) {
+	a := newFakeAgent(t)
+	a.do(func() { a.cut = func() { panic(http.ErrAbortHandler) } })
+	if _, err := New(a.socket).CreateService(t.Context(), &shoalv1.ServiceSpec{Name: "web"}); err != nil {
+		t.Errorf("the service was created, but: %v (unknown outcome: %t)", err, IsUnknownOutcome(err))
 	}
 }
 

@@ -571,6 +571,14 @@ func whenReplaced(ctx context.Context, m *Manager, addr string, replaced func())
 	return stop
 }
 
+// readWhole reads an answer into memory. If the leader dies in the middle of it, the call can then still be repeated.
+func readWhole(resp *http.Response) error {
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	resp.Body = io.NopCloser(bytes.NewReader(body))
+	return err
+}
+
 // forward passes a call on. It returns false when nothing was done and nothing
 // was answered, so that another may be asked.
 func (f *Forwarder) forward(w http.ResponseWriter, r *http.Request, addr string, body []byte) (sent bool, err error) {
@@ -592,6 +600,9 @@ func (f *Forwarder) forward(w http.ResponseWriter, r *http.Request, addr string,
 		answered = f.whenFound(addr, cancel)
 	}
 	resp, err := f.do(req)
+	if err == nil && (calls.Changes(r.URL.Path) || r.Header.Get(leader.RequestHeader) != "") {
+		err = readWhole(resp)
+	}
 	if answered(); err != nil {
 		// A connection that was never made has carried nothing.
 		var handshake *peer.HandshakeError

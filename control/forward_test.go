@@ -377,6 +377,10 @@ func TestForwarderLostCreation(t *testing.T) {
 				panic(http.ErrAbortHandler)
 			case 2:
 				_ = connect.NewErrorWriter().Write(w, r, leader.LeftOpen(raft.ErrLeadershipLost))
+			case 3: // the leader dies after the answer's header
+				w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
+				_ = http.NewResponseController(w).Flush()
+				panic(http.ErrAbortHandler)
 			default:
 				real.ServeHTTP(w, r)
 			}
@@ -387,8 +391,8 @@ func TestForwarderLostCreation(t *testing.T) {
 		if err := creations[kind](n); err != nil {
 			t.Errorf("a creation of a %s whose answer was lost: %v", kind, err)
 		}
-		if k := calls.Load(); k != 3 {
-			t.Errorf("the creation of a %s was sent %d times, want 3", kind, k)
+		if k := calls.Load(); k != 4 {
+			t.Errorf("the creation of a %s was sent %d times, want 4", kind, k)
 		}
 		// Another that asks for the same name is another call.
 		if err := creations[kind](n); connect.CodeOf(err) != connect.CodeAlreadyExists {
