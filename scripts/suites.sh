@@ -279,9 +279,9 @@ suite_vm-long() {
     rest)
       slow guests vm-long \
         'integration:TestLimits TestContainersInGuest TestMulticast TestBackendsOutside TestLANInGuest TestMeshInKernel' \
+        -- \
         'integration:TestLANAtHome TestMeshAtHome TestAddressAtASlowProviderThatTranslates' \
         'fastpath/tc:TestOnePortAgain TestResets TestSockets TestReplicaIsGone TestReplicaGoesWhileConnecting:^(busy|at_once|other=1)$' \
-        -- \
         'vip/ipvs' \
         "ingress/nft:$ingress_tests TestRemoval TestPrivate TestBeside TestAnotherVersion:^ipvs\$";;
     *) echo "test: unknown part vm-long:$part: use cluster, scenes or rest" >&2; false;;
