@@ -3,16 +3,33 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/shoalnet/shoal/internal/testkit/app"
 )
 
+// listen opens port 80 until ctx ends, if this is a server of a day. Every simulated program listens, too.
+func listen(ctx context.Context) {
+	if os.Getenv("ROLE") == "" || !slices.Contains(os.Args, "serve") {
+		return
+	}
+	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", ":80")
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return
+	}
+	context.AfterFunc(ctx, func() { _ = ln.Close() })
+}
+
 func main() {
 	stopped, release := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	listen(stopped)
 	code := app.Process{
 		Env: app.Environment(os.Environ()), Path: filepath.Clean, Terminated: stopped.Done(),
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
