@@ -44,7 +44,8 @@ func TestFilesOfANode(t *testing.T) {
 	data, other := s.dataDir("node3"), s.dataDir("node2")
 	for round := range rounds {
 		before := s.running("web")
-		far := s.task("far").ID
+		farBefore := s.task("far")
+		far := farBefore.ID
 		// All of the node goes in one of four.
 		whole := r.IntN(4) == 0
 		if whole {
@@ -84,6 +85,10 @@ func TestFilesOfANode(t *testing.T) {
 				return fmt.Errorf("%s: far is %+v, was %s", what, f, far)
 			}
 			if whole {
+				// The managers learn of the restart a moment after the agent is back. A container runs before it listens.
+				if f.Status.PID == farBefore.Status.PID || s.inTask("near", "-n 1 http://far/").Failed > 0 {
+					return fmt.Errorf("%s: far doesn't serve again: %+v", what, f)
+				}
 				return nil
 			}
 			for _, b := range before {

@@ -76,6 +76,9 @@ func (w *world) tornFile(ctx context.Context) (*fault, error) {
 // another node's of the same name.
 func Damage(path, peer string, r *rand.Rand) (how string, err error) {
 	d := damages[r.IntN(len(damages))]
+	if filepath.Base(path) == "resolv.conf" { // a task may rewrite its own, so the agent restores only a missing one
+		d = damages[0]
+	}
 	return d.name, d.do(path, peer, r)
 }
 
