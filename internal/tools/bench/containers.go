@@ -133,7 +133,7 @@ func (b *bench) manyContainers(create func(string, int) []string) error {
 	n := float64(manyContainers)
 	ours, theirs := pss(l.Dir, "task-shim"), pss(l.Dir, "containerd-shim")
 	fmt.Printf("| %d replicas on one node, from nothing to all in the VIP | %.1f | |\n\n", manyContainers, took)
-	fmt.Printf("| memory of each of %d containers, MB | |\n|---|---|\n| its shim (what the kernel shares counted in parts: PSS) | %.1f |\n| containerd's shim (PSS) | %.1f |\n| the agent's growth | %.2f |\n| the agent, then | %.0f |\n\n",
+	fmt.Printf("| memory of each of %d containers, MB | |\n|---|---|\n| Shoal's shim (PSS) | %.1f |\n| containerd's shim (PSS) | %.1f |\n| added to the agent | %.2f |\n| the whole agent, with all of them | %.0f |\n\n",
 		manyContainers, ours/n/1e6, theirs/n/1e6, float64(rss(agent)-before)/n/1e6, float64(rss(agent))/1e6)
 	return nil
 }

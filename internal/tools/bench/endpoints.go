@@ -119,7 +119,7 @@ func (b *bench) endpointRows(ctx context.Context, d *dataplane.Dataplane, cluste
 		return took, (ownCPU() - before).Seconds(), nil
 	}
 	fmt.Printf("| %s: services, endpoints | one more, until it is in the kernel, s | ratio | its CPU, s | ratio | idle, %% of a core | "+
-		"from the row before, s | repair, s |\n|---|---|---|---|---|---|---|---|\n", b.dataPath)
+		"loading them, s | repair, s |\n|---|---|---|---|---|---|---|---|\n", b.dataPath)
 	var firstTook, firstCPU float64
 	for _, n := range counts {
 		say("%d services", n)

@@ -69,7 +69,7 @@ func (b *bench) failover() (err error) {
 			return err
 		}
 	}
-	fmt.Printf("| without an answer, %d deaths | median, s | least | most | to Shoal |\n|---|---|---|---|---|\n", b.rounds)
+	fmt.Printf("| without an answer, %d failovers | median, s | min | max | to Shoal |\n|---|---|---|---|---|\n", b.rounds)
 	for i, g := range gaps {
 		fmt.Printf("| %s | %.2f | %.2f | %.2f | %.2f |\n",
 			floaters[i].name, median(g), slices.Min(g), slices.Max(g), median(g)/median(gaps[0]))

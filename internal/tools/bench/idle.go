@@ -163,6 +163,6 @@ func idleRows(ctx context.Context, nodes, machines []place, router place, versio
 	row("packets sent, each second", "%.1f", (ours.packets-ours0.packets)/seconds, (theirs.packets-theirs0.packets)/seconds)
 	row("own memory, MB", "%.0f", ours.memory, theirs.memory)
 	rate := (line - line0) / seconds
-	fmt.Printf("\nTwo idle machines at home put %.1f kB/s on their line, which is %.1f GB a month.\n", rate/1e3, rate*month.Seconds()/1e9)
+	fmt.Printf("\nTwo idle workers behind a router use %.1f kB/s of its line, which is %.1f GB a month.\n", rate/1e3, rate*month.Seconds()/1e9)
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 // Columns and rows of the run that counts instructions.
 const (
 	opConnection = "a new connection"
-	opKept       = "a request on a kept one"
+	opKept       = "a request on an open one"
 	opUDP        = "a UDP request"
 
 	byVIP       = "virtual IP"
@@ -32,7 +32,7 @@ func (b *bench) instructions() (err error) {
 		return err
 	}
 	plain, err1 := b.countedWays("app", "Shoal", "", 8085)
-	ruled, err2 := b.countedWays("ruled", "Shoal with rules", "--allow-from service=ruled-client --allow-from 172.30.0.0/24", 8086)
+	ruled, err2 := b.countedWays("ruled", "Shoal with network policy", "--allow-from service=ruled-client --allow-from 172.30.0.0/24", 8086)
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (b *bench) instructions() (err error) {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("| Linux %s, thousand instructions | %s | Swarm's over these | %s | Swarm's over these | %s | Swarm's over these |\n|---|%s\n",
+	fmt.Printf("| Linux %s, thousand instructions | %s | Swarm ÷ this | %s | Swarm ÷ this | %s | Swarm ÷ this |\n|---|%s\n",
 		version, opConnection, opKept, opUDP, strings.Repeat("---|", 6))
 	for i, w := range ways {
 		fmt.Printf("| %s |", w.name)

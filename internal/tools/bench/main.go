@@ -266,8 +266,8 @@ func (b *bench) control(say func(string, ...any)) error {
 			return err
 		}
 	}
-	fmt.Printf("| control | median of %d |\n|---|---|\n", b.rounds)
-	fmt.Printf("| svc create to 3/3 running | %.2f s |\n| svc create to the first right answer by name | %.2f s |\n", median(toAll), median(toFirst))
+	fmt.Printf("| change | median of %d |\n|---|---|\n", b.rounds)
+	fmt.Printf("| svc create to 3/3 running | %.2f s |\n| svc create to the first correct answer by name | %.2f s |\n", median(toAll), median(toFirst))
 	fmt.Printf("| from killing a replica until no node's virtual IP uses it | %.3f s |\n\n", median(toProgrammed))
 	return nil
 }

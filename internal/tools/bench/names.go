@@ -85,7 +85,7 @@ func (b *bench) names(say func(string, ...any)) error {
 			}
 		}
 	}
-	fmt.Println("| question, server | answers per second of one core | Shoal's to it | p99 with 64 askers, µs | p99 at 50,000/s, µs |\n|---|---|---|---|---|")
+	fmt.Println("| query, server | answers per second of one core | Shoal ÷ this | p99 with 64 clients, µs | p99 at 50,000/s, µs |\n|---|---|---|---|---|")
 	for _, q := range questions {
 		for _, s := range servers {
 			key := s.name + q.name

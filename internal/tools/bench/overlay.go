@@ -28,7 +28,7 @@ const (
 // Its ways.
 const (
 	wayDirect   = "direct"
-	wayRuled    = "with rules"
+	wayRuled    = "with network policy"
 	wayVIP      = "VIP"
 	wayIPv6     = "IPv6"
 	wayDocker   = "Docker"

@@ -9,7 +9,7 @@ import (
 // The first cells of the tables, and the other headings of that beside Docker.
 const (
 	toOwn    = "streams, times as fast"
-	toPlain  = "times as good as the plain way"
+	toPlain  = "times as good as without the feature"
 	toDocker = "times as good as Docker's overlay"
 
 	headStream      = "one TCP stream"
@@ -55,7 +55,7 @@ func besideDocker(labs []measured) string {
 	t.WriteString("|---|" + strings.Repeat("---|", len(overlayColumns)) + "\n")
 	for _, m := range labs {
 		if compared(settingOf(m.path), m, wayDirect); m.whole() {
-			compared(settingOf(m.path)+", with rules", m, wayRuled)
+			compared(settingOf(m.path)+", with network policy", m, wayRuled)
 		}
 	}
 	compared("*"+wayUnderlay+"*", labs[0], wayUnderlay)
@@ -84,9 +84,9 @@ var streamRows = []ratioRow{
 
 // priceRows tell what features cost.
 var priceRows = []ratioRow{
-	{"rules: " + headStream, oneStream, wayRuled, wayDirect},
-	{"rules: " + headLatency, usualDelay, wayRuled, wayDirect},
-	{"rules: " + headConnections, newConns, wayRuled, wayDirect},
+	{"network policy: " + headStream, oneStream, wayRuled, wayDirect},
+	{"network policy: " + headLatency, usualDelay, wayRuled, wayDirect},
+	{"network policy: " + headConnections, newConns, wayRuled, wayDirect},
 	{"the virtual IP, to the task's address", newConns, wayVIP, wayDirect},
 	{"IPv6, to IPv4", newConns, wayIPv6, wayDirect},
 	{"a port at another node, to " + wayRouted, newConns, wayOther, wayRouted},

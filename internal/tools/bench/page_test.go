@@ -27,12 +27,12 @@ func TestPage(t *testing.T) {
 
 func TestVerdicts(t *testing.T) {
 	got := verdicts(map[string]string{
-		"overlay":  "command\n\n| " + toDocker + " | latency |\n|---|---|\n| as on Linux 6.1, with rules | 1.25 (1.10 to 1.40) |\n",
+		"overlay":  "command\n\n| " + toDocker + " | latency |\n|---|---|\n| as on Linux 6.1, with network policy | 1.25 (1.10 to 1.40) |\n",
 		"volumes":  "| 2 GB | s | to `tar \\| tar` |\n|---|---|---|\n| `tar \\| tar` | 4 | 1.00 |\n| `shoal volume move` | 16 | 4.00 |\n",
 		"failover": "| without | median, s | to Shoal |\n|---|---|---|\n| Shoal | 0.4 | 1.00 |\n| keepalived, `advert_int 1` | 3 | 8.00 |\n",
-		"routes":   "| connections | proxy | requests per CPU second |\n|---|---|---|\n| HTTP/1.1, kept | Shoal | 9 |\n",
+		"routes":   "| connections | proxy | requests per CPU second |\n|---|---|---|\n| HTTP/1.1, open | Shoal | 9 |\n",
 	})
-	want := []verdict{{"as on Linux 6.1, with rules: latency", "Docker's overlay", 1.25},
+	want := []verdict{{"as on Linux 6.1, with network policy: latency", "Docker's overlay", 1.25},
 		{"failover of an address", "keepalived", 8}, {"move of a volume", "tar", 0.25}}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

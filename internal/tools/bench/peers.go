@@ -19,13 +19,13 @@ type comparison struct {
 
 var comparisons = slices.Concat(streamComparisons(), overlayRows(), []comparison{
 	{"start of a container", "docker run", "containers", "a container", "s", "shoal run -d", "docker run -d", true},
-	{"DNS answers of a core", "CoreDNS, hosts", "names", "question", "answers per second of one core",
+	{"DNS answers of a core", "CoreDNS, hosts", "names", "query", "answers per second of one core",
 		"the virtual IP, Shoal", "the virtual IP, CoreDNS, hosts", false},
 	{"failover of an address", "keepalived", "failover", "without", "to Shoal", "", "keepalived, `advert_int 1`", true},
 	{"failover of an address", "keepalived at 0.1 s", "failover", "without", "to Shoal", "", "keepalived, `advert_int 0.1`", true},
-	{"HTTPS requests of a core", "Traefik", "routes", "connections", "to Shoal", "", "HTTP/1.1, kept | Traefik", false},
-	{"HTTPS requests of a core", "HAProxy", "routes", "connections", "to Shoal", "", "HTTP/1.1, kept | HAProxy", false},
-	{"HTTP/2 requests of a core", "HAProxy", "routes", "connections", "to Shoal", "", "HTTP/2, kept | HAProxy", false},
+	{"HTTPS requests of a core", "Traefik", "routes", "connections", "to Shoal", "", "HTTP/1.1, open | Traefik", false},
+	{"HTTPS requests of a core", "HAProxy", "routes", "connections", "to Shoal", "", "HTTP/1.1, open | HAProxy", false},
+	{"HTTP/2 requests of a core", "HAProxy", "routes", "connections", "to Shoal", "", "HTTP/2, open | HAProxy", false},
 	{"move of a volume", "tar", "volumes", "2 GB", "s", "`shoal volume move`", "`tar", true},
 }, instructionRows())
 
@@ -57,7 +57,7 @@ func overlayRows() (rows []comparison) {
 	}
 	for _, setting := range []string{settingOf("auto"), settingOf("6.1")} {
 		add(setting, headStream, headConnections, headLatency, headDatagrams)
-		add(setting+", with rules", headStream, headConnections, headLatency)
+		add(setting+", with network policy", headStream, headConnections, headLatency)
 	}
 	add(settingOf("off"), headStream, headConnections, headLatency)
 	return rows
@@ -66,7 +66,7 @@ func overlayRows() (rows []comparison) {
 // instructionRows are the comparisons with a Swarm on the oldest kernel, for new connections, which gain least.
 func instructionRows() (rows []comparison) {
 	for _, way := range []string{byVIP, byOtherPort} {
-		for _, rules := range []string{"", " with rules"} {
+		for _, rules := range []string{"", " with network policy"} {
 			rows = append(rows, comparison{"Linux 6.1" + rules + ": instructions, " + way, "Swarm", "swarm",
 				"Linux 6.1,", opConnection, way + ": Shoal" + rules + " |", way + ": Swarm", true})
 		}

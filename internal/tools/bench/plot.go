@@ -12,7 +12,7 @@ const plotPath = "../pictures/peers.svg"
 
 // plot draws a bar for each verdict, as SVG. The scale is logarithmic, so that half and double are equally long.
 func plot(all []verdict) string {
-	const width, row, top, even, doubling = 860, 24, 30, 590, 80
+	const width, row, top, even, doubling = 960, 24, 30, 690, 80
 	x := func(times float64) float64 { return even + doubling*math.Log2(min(max(times, 0.25), 8)) }
 	bottom := top + row*len(all)
 	var s strings.Builder

@@ -29,8 +29,8 @@ var routeLoads = []struct {
 	name string
 	args []string
 }{
-	{"HTTP/1.1, kept", []string{"--h1", "-c", "32", "-n", "12000"}},
-	{"HTTP/2, kept", []string{"-c", "4", "-m", "8", "-n", "12000"}},
+	{"HTTP/1.1, open", []string{"--h1", "-c", "32", "-n", "12000"}},
+	{"HTTP/2, open", []string{"-c", "4", "-m", "8", "-n", "12000"}},
 	{"HTTP/1.1, new", []string{"--h1", "-c", "8", "-n", "800", "-H", "connection: close"}},
 }
 
@@ -193,7 +193,7 @@ func (b *bench) h2load(p proxy, log string, load []string) (times []float64, cpu
 
 // oneMoreRoute measures the command that adds a route, with few and with many routes there.
 func (b *bench) oneMoreRoute(own proxy) error {
-	fmt.Println("\n| routes there | `svc update --route-add`, ms | CPU time of the proxy for it, ms |\n|---|---|---|")
+	fmt.Println("\n| existing routes | `svc update --route-add`, ms | CPU time of the proxy for it, ms |\n|---|---|---|")
 	for _, there := range []int{1, manyRoutes} {
 		args := []string{"shoal", "svc", "create", "-q", "--name", "many", "--network", "app", "--replicas", "0"}
 		for i := 1; i < there; i++ {

@@ -38,7 +38,7 @@ func extras(services int) []extra {
 		{"with a published port", services / 10, func(i int, s *shoalv1.ServiceSpec) {
 			s.Ports = []*shoalv1.Port{{Published: uint32(10000 + i), Target: 80, Protocol: spec.TCP, Mode: spec.PortIngress}}
 		}, []string{"-p", "8080:80"}},
-		{"with rules", services / 5, func(i int, s *shoalv1.ServiceSpec) {
+		{"with network policy", services / 5, func(i int, s *shoalv1.ServiceSpec) {
 			s.AllowFrom = []string{fmt.Sprintf("s%d:80", i)}
 		}, []string{"--allow-from", "s0:80"}},
 	}

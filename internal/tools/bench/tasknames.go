@@ -51,7 +51,7 @@ func (b *bench) dns(say func(string, ...any)) error {
 		return fmt.Errorf("no latencies in the output of dnsperf -v: %.300s", out)
 	}
 	slices.Sort(lat)
-	fmt.Printf("In a task at 2,000 questions a second, the median latency is %.2f ms, and p99 %.2f ms (%d answers).\n\n",
+	fmt.Printf("In a task at 2,000 queries a second, the median latency is %.2f ms, and p99 %.2f ms (%d answers).\n\n",
 		lat[len(lat)/2], lat[len(lat)*99/100], len(lat))
 	return nil
 }
@@ -98,6 +98,6 @@ func (b *bench) dnsRates(questions string) error {
 			return err
 		}
 	}
-	fmt.Println(got.table("names, `dnsperf -c 4 -q 50`", ways, ask.columns...))
+	fmt.Println(got.table("DNS, `dnsperf -c 4 -q 50`", ways, ask.columns...))
 	return nil
 }
