@@ -11,7 +11,10 @@ import (
 	"time"
 )
 
-var qps = regexp.MustCompile(`Queries per second:\s+([0-9.]+)`)
+var (
+	qps         = regexp.MustCompile(`Queries per second:\s+([0-9.]+)`)
+	queriesSent = regexp.MustCompile(`Queries sent:\s+([0-9]+)`)
+)
 
 func (b *bench) dns(say func(string, ...any)) error {
 	say("dns")
@@ -47,8 +50,8 @@ func (b *bench) dns(say func(string, ...any)) error {
 			}
 		}
 	}
-	if len(lat) == 0 {
-		return fmt.Errorf("no latencies in the output of dnsperf -v: %.300s", out)
+	if sent := queriesSent.FindStringSubmatch(out); len(lat) == 0 || sent == nil || sent[1] != strconv.Itoa(len(lat)) {
+		return fmt.Errorf("dnsperf -v shows %d answers, not one for each query: %s", len(lat), out[max(0, len(out)-600):])
 	}
 	slices.Sort(lat)
 	fmt.Printf("In a task at 2,000 queries a second, the median latency is %.2f ms, and p99 %.2f ms (%d answers).\n\n",
@@ -56,11 +59,22 @@ func (b *bench) dns(say func(string, ...any)) error {
 	return nil
 }
 
-// dnsRates asks node1's agent from a task, and with the same program the name server alone.
+// named returns the process in a namespace that has this name.
+func (p place) named(name string) (int, error) {
+	pids, err := p.pids()
+	for _, pid := range pids {
+		if comm, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)); string(comm) == name+"\n" {
+			return pid, nil
+		}
+	}
+	return 0, errors.Join(err, fmt.Errorf("namespace %s has no process %s", p, name))
+}
+
+// dnsRates asks node1's name server from a task, and with the same program the name server alone.
 func (b *bench) dnsRates(questions string) error {
 	self, serr := os.Executable()
 	task, terr := b.taskNS("node1-task-c1-")
-	nodes, err := b.nodes()
+	server, err := b.ns("node1").named("shoal-names")
 	if err = errors.Join(serr, terr, err); err != nil {
 		return err
 	}
@@ -78,7 +92,7 @@ func (b *bench) dnsRates(questions string) error {
 			return errors.New("the name server doesn't listen after 5 minutes")
 		}
 	}
-	pids := map[place]int{outside: alone.Process.Pid, task: nodes[0].PID}
+	pids := map[place]int{outside: alone.Process.Pid, task: server}
 	ask := probe{[]string{"answers/s", "the server's CPU for one, µs", "dnsperf's, µs"}, func(w way) ([]float64, error) {
 		before, berr := cpuTime(pids[w.from])
 		cmd := w.from.plain("dnsperf", "-d", questions, "-s", w.to, "-c", "4", "-q", "50", "-l", strconv.Itoa(b.seconds))
