@@ -32,7 +32,7 @@ func (b *bench) instructions() (err error) {
 		return err
 	}
 	plain, err1 := b.countedWays("app", "Shoal", "", 8085)
-	ruled, err2 := b.countedWays("ruled", "Shoal with network policy", "--allow-from service=ruled-client --allow-from 172.30.0.0/24", 8086)
+	ruled, err2 := b.countedWays("ruled", "Shoal "+wayRuled, "--allow-from service=ruled-client --allow-from 172.30.0.0/24", 8086)
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ func besideDocker(labs []measured) string {
 	t.WriteString("|---|" + strings.Repeat("---|", len(overlayColumns)) + "\n")
 	for _, m := range labs {
 		if compared(settingOf(m.path), m, wayDirect); m.whole() {
-			compared(settingOf(m.path)+", with network policy", m, wayRuled)
+			compared(settingOf(m.path)+", "+wayRuled, m, wayRuled)
 		}
 	}
 	compared("*"+wayUnderlay+"*", labs[0], wayUnderlay)

@@ -57,7 +57,7 @@ func overlayRows() (rows []comparison) {
 	}
 	for _, setting := range []string{settingOf("auto"), settingOf("6.1")} {
 		add(setting, headStream, headConnections, headLatency, headDatagrams)
-		add(setting+", with network policy", headStream, headConnections, headLatency)
+		add(setting+", "+wayRuled, headStream, headConnections, headLatency)
 	}
 	add(settingOf("off"), headStream, headConnections, headLatency)
 	return rows
@@ -66,7 +66,7 @@ func overlayRows() (rows []comparison) {
 // instructionRows are the comparisons with a Swarm on the oldest kernel, for new connections, which gain least.
 func instructionRows() (rows []comparison) {
 	for _, way := range []string{byVIP, byOtherPort} {
-		for _, rules := range []string{"", " with network policy"} {
+		for _, rules := range []string{"", " " + wayRuled} {
 			rows = append(rows, comparison{"Linux 6.1" + rules + ": instructions, " + way, "Swarm", "swarm",
 				"Linux 6.1,", opConnection, way + ": Shoal" + rules + " |", way + ": Swarm", true})
 		}
