@@ -416,13 +416,17 @@ type tcpConn struct {
 	client string // as the server sees it
 }
 
+// echo sends a line, and checks that it returns. It reads while it writes, because a long line can fill the buffers of
+// both directions.
 func (c *tcpConn) echo(what string) error {
 	_ = c.SetDeadline(time.Now().Add(soon))
-	if _, err := fmt.Fprintln(c, what); err != nil {
-		return err
-	}
+	sent := make(chan error, 1)
+	go func() {
+		_, err := fmt.Fprintln(c, what)
+		sent <- err
+	}()
 	got, err := c.r.ReadString('\n')
-	if err == nil && got != what+"\n" {
+	if err = errors.Join(<-sent, err); err == nil && got != what+"\n" {
 		err = fmt.Errorf("got %q", got)
 	}
 	return err
