@@ -325,6 +325,31 @@ func TestCanaryJudged(t *testing.T) {
 	c.wantVersions(id, map[string]int{"V=3": 2})
 }
 
+// TestCanaryWaitsForALostReplica: a replica that is lost with its node doesn't count for the share, even if the plan
+// has nothing else to do because a drain has already begun to replace it.
+func TestCanaryWaitsForALostReplica(t *testing.T) {
+	c, id := updateCluster(t, 3, 2, func(sp *spec.ServiceSpec) { sp.Update = &spec.UpdateConfig{Order: spec.StartFirst} })
+	c.canary(id, 100, env("2"))
+	c.plan()
+	replicas := c.s.services[id].newVersion().tasks
+	start := func(x *task) {
+		c.nodes[x.Node].tasks[x.ID] = spec.TaskStatus{State: spec.TaskRunning}
+		c.reportAll(c.nodes[x.Node])
+	}
+	drained := c.nodes[replicas[0].Node]
+	start(replicas[0])
+	c.avail(drained, spec.AvailabilityDrain)
+	for range 3 { // each version has its turn
+		c.plan()
+	}
+	start(replicas[1])
+	c.down(drained)
+	c.plan()
+	c.wantCanary(id, spec.CanaryStarting, 0)
+	c.settle()
+	c.wantCanary(id, spec.CanaryRunning, 100)
+}
+
 // TestCanaryKeepsItsSecret: a secret that only the new version has is in use, even while no task has it.
 func TestCanaryKeepsItsSecret(t *testing.T) {
 	c, id := updateCluster(t, 1, 1, nil)

@@ -58,7 +58,8 @@ func (p *planner) versions(v *service) {
 	if p.service(v.oldVersion()); !v.Canary.Active() || len(p.ops) > had {
 		return
 	}
-	if p.service(v.newVersion()); len(p.ops) == had && p.s.getsShare(v) {
+	losing := slices.ContainsFunc(v.tasks, func(t *task) bool { return p.lost[t] }) // getsShare still counts these
+	if p.service(v.newVersion()); len(p.ops) == had && !losing && p.s.getsShare(v) {
 		p.op(ScheduleOp{Kind: OpUpdate, Service: v.ID, ServiceVersion: v.Version, State: spec.CanaryRunning, Canary: true})
 	}
 }
