@@ -107,7 +107,18 @@ suite_behaviour() {
 }
 
 # With the slow tests, and with five times as many cases in property tests.
-suite_unit-long() { compile compile_units -race && slow units unit-long -race; }
+suite_unit-long() {
+  compile compile_units -race || return
+  slow units unit-long -race -timeout 45m -skip '^TestBrowser$' || return
+  large_page
+}
+
+# The web UI of a large cluster runs alone, because its browser has time limits. The race detector makes a list of
+# 50,000 tasks too slow for them, so it gets 10,000.
+large_page() {
+  want=TestBrowser uncached tests unit-long go_test ./ui '^TestBrowser$' -race
+  want=TestBrowser slow plain tests unit-long go_test ./ui '^TestBrowser$'
+}
 
 units() { # LABEL [FLAG...]
   # Those that wait longest go first, else the last of them runs alone at the end.

@@ -24,7 +24,7 @@ var markup = `"></script><img src=x onerror=alert(1)>` + strings.Repeat("W", 80)
 // TestBrowser looks at a large cluster in Chromium: see web/test/large.mjs.
 func TestBrowser(t *testing.T) {
 	slowtest.Skip(t)
-	// With the race detector, beside other packages' tests, a list of all tasks can take longer than the usual bound.
+	// With the race detector, a list of all tasks can take longer than the usual bound.
 	usual := askTimeout
 	askTimeout = time.Minute
 	t.Cleanup(func() { askTimeout = usual })
