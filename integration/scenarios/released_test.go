@@ -27,11 +27,8 @@ func TestReleasedScenarios(t *testing.T) {
 			all, _ := filepath.Glob(filepath.Join(dir, "*.txtar"))
 			changed := 0
 			for _, file := range all {
-				then, _ := os.ReadFile(file)
-				if now, _ := os.ReadFile(filepath.Join("testdata", filepath.Base(file))); string(now) != string(then) {
+				if renew(t, file) {
 					changed++
-				} else if err := os.Remove(file); err != nil {
-					t.Fatal(err)
 				}
 			}
 			if t.Logf("%d of %d scenarios differ from today's", changed, len(all)); len(all) == 0 {
@@ -41,6 +38,28 @@ func TestReleasedScenarios(t *testing.T) {
 			}
 		})
 	}
+}
+
+// renew keeps random IDs from failing a scenario of a release. It removes the file if today's is the same, and tells
+// whether it stays.
+func renew(t *testing.T, file string) bool {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	then := wholeWords(string(text))
+	now, _ := os.ReadFile(filepath.Join("testdata", filepath.Base(file)))
+	differs := string(now) != then
+	if differs {
+		err = os.WriteFile(file, []byte(then), 0o644)
+	} else {
+		err = os.Remove(file)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return differs
 }
 
 // accept makes the accepted changes to the scenarios of a release.

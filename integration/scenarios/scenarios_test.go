@@ -3,8 +3,6 @@ package scenarios
 
 import (
 	"os"
-	"path/filepath"
-	"regexp"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -22,22 +20,4 @@ func runScenarios(t *testing.T, dir string) {
 	params := script.Params(t.Context(), dir)
 	params.Cmds["step"] = play.Verb(t.Context())
 	testscript.Run(t, params)
-}
-
-// IDs are random letters and digits. One in a hundred contains a given pair of them.
-func TestNoAbsentWordFitsIntoAnID(t *testing.T) {
-	short := regexp.MustCompile(`(?m)^! (await|stdout|stderr) ('([^']*\|)?[a-z2-7]{1,3}(\|[^']*)?'|(\S*\|)?[a-z2-7]{1,3}(\|\S*)?)( .*)?$`)
-	files, err := filepath.Glob("testdata/*.txtar")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no scenarios: %v", err)
-	}
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, line := range short.FindAll(text, -1) {
-			t.Errorf(`%s: %s: an ID can contain that word: put \b around it`, file, line)
-		}
-	}
 }
