@@ -46,7 +46,7 @@ type Agent struct {
 	metrics *metrics.Registry
 	journal *journal.Journal
 
-	mu      sync.Mutex       // held over init, join and leave
+	mu      sync.RWMutex     // held over init, join and leave; who only looks holds it for reading
 	memberR sync.RWMutex     // guards what follows, which only the holder of mu changes
 	member  *member          // nil: in no cluster
 	ident   *identity.Keeper // the last member's, until setIdentity
@@ -193,10 +193,10 @@ func (a *Agent) Run(ctx context.Context) error {
 				return err
 			}
 		case why := <-a.evict:
-			if a.current() == nil || !a.mu.TryLock() {
+			if a.current() == nil || !a.mu.TryRLock() {
 				continue // it leaves already, or has left
 			}
-			a.mu.Unlock()
+			a.mu.RUnlock()
 			a.log.Warn("the managers removed this node from the cluster: leaving", "reason", why)
 			if err := a.leave(ctx, true); err != nil {
 				a.log.Error("can't leave the cluster", "error", err)

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -321,6 +322,43 @@ func TestStrays(t *testing.T) {
 	}
 	if d := doctor(); strings.Contains(d, "error tasks") || cleaned != 1 {
 		t.Errorf("cleaned %d times, and doctor says\n%s", cleaned, d)
+	}
+}
+
+// slowList is a runtime whose first list waits until it is released.
+type slowList struct {
+	*leftTasks
+	asked          atomic.Bool
+	began, release chan struct{}
+}
+
+func (s *slowList) List(ctx context.Context) ([]runtime.Status, error) {
+	if !s.asked.Swap(true) {
+		close(s.began)
+		<-s.release
+	}
+	return s.leftTasks.List(ctx)
+}
+
+// An agent that starts looks for strays, and doctor must name them meanwhile.
+func TestStraysAreNamedBesideAnotherLook(t *testing.T) {
+	a := newAgent(t, "n1")
+	a.tasks.add("t1", runtime.Running)
+	slow := &slowList{leftTasks: a.tasks, began: make(chan struct{}), release: make(chan struct{})}
+	defer close(slow.release)
+	a.cfg.Runtime = slow
+	a.start()
+	select {
+	case <-slow.began:
+	case <-time.After(20 * time.Second):
+		t.Fatal("the agent hasn't looked for strays")
+	}
+	r, err := a.local.Doctor(t.Context(), connect.NewRequest(&shoalv1.DoctorRequest{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if checks := fmt.Sprint(r.Msg.GetChecks()); !strings.Contains(checks, straysMessage([]string{"t1"})) {
+		t.Errorf("doctor doesn't name t1: %s", checks)
 	}
 }
 

@@ -136,10 +136,10 @@ func (a *Agent) removeTasks(ctx context.Context) error {
 // strays are the tasks that run here though the node is in no cluster, those of one that
 // a lost data directory told of: no manager knows of them, and nothing leads to them.
 func (a *Agent) strays(ctx context.Context) (names []string) {
-	if !a.mu.TryLock() {
+	if !a.mu.TryRLock() {
 		return nil // it is about to enter a cluster, or leaves one
 	}
-	defer a.mu.Unlock()
+	defer a.mu.RUnlock()
 	if a.identity().Cluster.ID != "" || !errors.Is(a.noMember(), errNoCluster) {
 		return nil
 	}

@@ -80,13 +80,13 @@ func (a *localAPI) Doctor(ctx context.Context, req *connect.Request[shoalv1.Doct
 
 // Unlock opens the managers' log of this node.
 func (a *localAPI) Unlock(ctx context.Context, req *connect.Request[shoalv1.UnlockRequest]) (*connect.Response[shoalv1.UnlockResponse], error) {
-	for !a.mu.TryLock() { // it may be starting
+	for !a.mu.TryRLock() { // it may be starting
 		if !sleep.For(ctx, 20*time.Millisecond) {
 			return nil, ctx.Err()
 		}
 	}
 	m := a.current()
-	a.mu.Unlock()
+	a.mu.RUnlock()
 	if m == nil {
 		return nil, a.noMember()
 	}
