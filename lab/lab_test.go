@@ -17,10 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/shoalnet/shoal/internal/kernel/delayline"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 )
 
 func TestMain(m *testing.M) {
@@ -31,7 +30,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv("LAB_TEST_AGENT") != "" {
 		fakeAgent()
 	}
-	goleak.VerifyTestMain(m)
+	leaktest.Main(m)
 }
 
 // testLab is a lab on paper.
