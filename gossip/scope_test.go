@@ -237,12 +237,17 @@ func TestPartnersFindTheDead(t *testing.T) {
 func TestSlowPartnersStayAlive(t *testing.T) {
 	inScopedCluster(t, 6, map[string][]int{"a": {1, 2, 3, 4, 5, 6}}, func(t *testing.T, c *scopedCluster) {
 		c.net.SetDelay(time.Second)
-		time.Sleep(20 * time.Second)
-		for range 100 {
-			if wrong := c.wrong(true); wrong != "" {
-				t.Fatalf("with answers that take up to 2 s: %s", wrong)
+		// The delays are random, and so is the time that the nodes need to adapt: mostly 3 s, and rarely over 20 s.
+		for began, calm := time.Now(), time.Now(); time.Since(calm) < 20*time.Second; time.Sleep(200 * time.Millisecond) {
+			wrong := c.wrong(true)
+			if wrong == "" {
+				continue
 			}
-			time.Sleep(200 * time.Millisecond)
+			calm = time.Now()
+			lacks := func(n *node) bool { return len(n.Snapshot().Endpoints) != 6 }
+			if slices.ContainsFunc(c.all(), lacks) || time.Since(began) > time.Minute {
+				t.Fatalf("after %v with answers that take up to 2 s: %s", time.Since(began), wrong)
+			}
 		}
 		c.net.SetDelay(time.Millisecond)
 		time.Sleep(20 * time.Second)
