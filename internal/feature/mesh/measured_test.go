@@ -80,12 +80,16 @@ func TestLossyUDPIsLeft(t *testing.T) {
 		server, a, b := w.server(), w.home(site{delay: far}), w.home(site{})
 		w.start()
 		w.change(func() { a.site.loss = 0.25 })
-		for range 15 {
+		left := func() bool {
+			return a.way(server).Kind == TCP && server.way(a).Kind == TCP && b.way(a).Kind == RelayedTCP
+		}
+		// Losses are random, so in rare runs too few pings have been lost after 30 s.
+		for i := 0; i < 15 || i < 45 && !left(); i++ {
 			w.talk(a, server, time.Second)
 			w.talk(a, b, time.Second)
 		}
 		for range 5 {
-			if a.way(server).Kind != TCP || server.way(a).Kind != TCP || b.way(a).Kind != RelayedTCP {
+			if !left() {
 				w.Fatalf("the ways are %+v, %+v and %+v", a.way(server), server.way(a), b.way(a))
 			}
 			w.wantGap("beside the lossy way", w.talk(a, b, 40*time.Second), 2*smooth)
