@@ -85,11 +85,10 @@ func (o *owning) sh(script string) string {
 	return out
 }
 
-// state leaves out what the kernel changes in its own time: the carrier, and link-local addresses. It also
-// leaves out what ip says of namespaces that other tests are just making or removing.
+// state leaves out what the kernel changes in its own time: the carrier, and link-local addresses.
 func (o *owning) state() string {
 	o.Helper()
-	return o.sh(`{ ip -o link 2>/dev/null | grep -o '^[0-9]*: [^:]*\|[<,]UP\|mtu [0-9]*\|ether [^ ]*\|master [^ ]*'; ip -o addr show scope global; ip -4 route; ip -6 route show proto 83
+	return o.sh(`{ ip -o link | grep -o '^[0-9]*: [^:]*\|[<,]UP\|mtu [0-9]*\|ether [^ ]*\|master [^ ]*'; ip -o addr show scope global; ip -4 route; ip -6 route show proto 83
 		ip rule; ip neigh show nud permanent; tc qdisc show dev lo; nft list ruleset; } | sed 's/ linkdown//'`)
 }
 

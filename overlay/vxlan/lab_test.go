@@ -1,6 +1,7 @@
 package vxlan
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"os"
@@ -53,11 +54,15 @@ func needKernel(t *testing.T) {
 	}
 }
 
-// try runs a command and returns its output.
+// try runs a command and returns its standard output. Even if ip succeeds, it prints errors about namespaces that other
+// tests are just making or removing.
 func try(args ...string) (string, error) {
-	out, err := exec.Command(args[0], args[1:]...).CombinedOutput()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(context.Background(), args[0], args[1:]...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
 	if err != nil {
-		err = fmt.Errorf("%s: %w: %s", strings.Join(args, " "), err, out)
+		err = fmt.Errorf("%s: %w: %s%s", strings.Join(args, " "), err, out, &stderr)
 	}
 	return string(out), err
 }
