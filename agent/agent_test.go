@@ -133,6 +133,20 @@ func (a *testAgent) info() (*shoalv1.InfoResponse, error) {
 	return r.Msg, nil
 }
 
+// doctor returns a line for each finding.
+func (a *testAgent) doctor() string {
+	a.t.Helper()
+	r, err := a.local.Doctor(a.t.Context(), connect.NewRequest(&shoalv1.DoctorRequest{}))
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	var out strings.Builder
+	for _, c := range r.Msg.GetChecks() {
+		fmt.Fprintf(&out, "%s %s: %s (%s)\n", c.GetStatus(), c.GetName(), c.GetMessage(), c.GetHint())
+	}
+	return out.String()
+}
+
 func (a *testAgent) init(change ...func(*shoalv1.InitRequest)) error {
 	r := &shoalv1.InitRequest{DataPathPort: 21789}
 	for _, c := range change {
@@ -284,6 +298,8 @@ func TestAgentJoin(t *testing.T) {
 	})
 }
 
+var namesStray = regexp.MustCompile(`(?m)^error tasks: .*in no cluster.*: t1 \('shoal leave --force'`)
+
 // TestStrays: an agent whose data directory was lost says what runs on of before, which
 // no manager knows of, and ends it when it is told to.
 func TestStrays(t *testing.T) {
@@ -294,18 +310,7 @@ func TestStrays(t *testing.T) {
 	a.cfg.Cleanup = func() error { cleaned++; return nil }
 	a.start()
 	ctx := context.Background()
-	doctor := func() string {
-		r, err := a.local.Doctor(ctx, connect.NewRequest(&shoalv1.DoctorRequest{}))
-		if err != nil {
-			t.Fatal(err)
-		}
-		var out strings.Builder
-		for _, c := range r.Msg.Checks {
-			fmt.Fprintf(&out, "%s %s: %s (%s)\n", c.Status, c.Name, c.Message, c.Hint)
-		}
-		return out.String()
-	}
-	if d := doctor(); !regexp.MustCompile(`(?m)^error tasks: .*in no cluster.*: t1 \('shoal leave --force'`).MatchString(d) {
+	if d := a.doctor(); !namesStray.MatchString(d) {
 		t.Errorf("doctor says\n%s", d)
 	}
 	if _, err := a.local.Leave(ctx, connect.NewRequest(&shoalv1.LeaveRequest{})); err == nil || !strings.Contains(err.Error(), "in no cluster") {
@@ -320,7 +325,7 @@ func TestStrays(t *testing.T) {
 	if a.tasks.has("t1") {
 		t.Error("leave with force kept t1")
 	}
-	if d := doctor(); strings.Contains(d, "error tasks") || cleaned != 1 {
+	if d := a.doctor(); strings.Contains(d, "error tasks") || cleaned != 1 {
 		t.Errorf("cleaned %d times, and doctor says\n%s", cleaned, d)
 	}
 }
@@ -328,13 +333,12 @@ func TestStrays(t *testing.T) {
 // slowList is a runtime whose first list waits until it is released.
 type slowList struct {
 	*leftTasks
-	asked          atomic.Bool
-	began, release chan struct{}
+	asked   atomic.Bool
+	release chan struct{}
 }
 
 func (s *slowList) List(ctx context.Context) ([]runtime.Status, error) {
 	if !s.asked.Swap(true) {
-		close(s.began)
 		<-s.release
 	}
 	return s.leftTasks.List(ctx)
@@ -344,21 +348,18 @@ func (s *slowList) List(ctx context.Context) ([]runtime.Status, error) {
 func TestStraysAreNamedBesideAnotherLook(t *testing.T) {
 	a := newAgent(t, "n1")
 	a.tasks.add("t1", runtime.Running)
-	slow := &slowList{leftTasks: a.tasks, began: make(chan struct{}), release: make(chan struct{})}
+	slow := &slowList{leftTasks: a.tasks, release: make(chan struct{})}
 	defer close(slow.release)
 	a.cfg.Runtime = slow
 	a.start()
-	select {
-	case <-slow.began:
-	case <-time.After(20 * time.Second):
-		t.Fatal("the agent hasn't looked for strays")
-	}
-	r, err := a.local.Doctor(t.Context(), connect.NewRequest(&shoalv1.DoctorRequest{}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if checks := fmt.Sprint(r.Msg.GetChecks()); !strings.Contains(checks, straysMessage([]string{"t1"})) {
-		t.Errorf("doctor doesn't name t1: %s", checks)
+	a.await("the agent looks for strays", func() error {
+		if !slow.asked.Load() {
+			return errors.New("it hasn't listed the tasks")
+		}
+		return nil
+	})
+	if d := a.doctor(); !namesStray.MatchString(d) {
+		t.Errorf("doctor says\n%s", d)
 	}
 }
 
