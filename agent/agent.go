@@ -21,8 +21,8 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/solo"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
@@ -90,7 +90,7 @@ func New(cfg Config) (*Agent, error) {
 	a.metrics = metrics.New(cfg.Version, a.collect, a.log)
 	a.journal = &journal.Journal{}
 	a.cfg.gate = usersnode.New(usersnode.Config{
-		Socket: cfg.Socket, Docker: cfg.DockerFor, Log: a.log,
+		Socket: cfg.Socket, Docker: cfg.DockerFor.plain(), Log: a.log,
 		Self: a.identity,
 		Manager: func() *control.Manager {
 			if m := a.current(); m != nil {
@@ -406,7 +406,7 @@ func (a *Agent) handler(local bool) http.Handler {
 		return nil
 	})
 	if local {
-		mux.Handle(shoalv1connect.NewLocalHandler(&localAPI{a}, peer.CompressLarge(),
+		mux.Handle(rpc.NewLocalHandler(&localAPI{a}, peer.CompressLarge(),
 			connect.WithInterceptors(a.cfg.gate.Interceptor(nil))))
 		// Who may use the socket may look where the agent's time goes.
 		mux.HandleFunc("/debug/pprof/", pprof.Index)

@@ -17,9 +17,9 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/ingress/ingresstest"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 	"github.com/shoalnet/shoal/internal/testkit/porttest"
 	"github.com/shoalnet/shoal/overlay/overlaytest"
@@ -66,8 +66,8 @@ type testAgent struct {
 	t     *testing.T
 	cfg   Config
 	tasks *leftTasks
-	local shoalv1connect.LocalClient
-	ctl   shoalv1connect.ControlClient
+	local rpc.LocalClient
+	ctl   rpc.ControlClient
 	stop  func()
 }
 
@@ -82,8 +82,8 @@ func newAgent(t *testing.T, name string) *testAgent {
 	cfg.SearchDomains = func() []string { return nil }
 	a.cfg = cfg
 	client := peer.UnixClient(cfg.Socket)
-	a.local = shoalv1connect.NewLocalClient(client, "http://shoal")
-	a.ctl = shoalv1connect.NewControlClient(client, "http://shoal")
+	a.local = rpc.NewLocalClient(client, "http://shoal")
+	a.ctl = rpc.NewControlClient(client, "http://shoal")
 	t.Cleanup(func() {
 		if a.stop != nil {
 			a.stop()
@@ -126,22 +126,18 @@ func (a *testAgent) await(what string, fn func() error) {
 }
 
 func (a *testAgent) info() (*shoalv1.InfoResponse, error) {
-	r, err := a.local.Info(context.Background(), connect.NewRequest(&shoalv1.InfoRequest{}))
-	if err != nil {
-		return nil, err
-	}
-	return r.Msg, nil
+	return a.local.Info(context.Background(), &shoalv1.InfoRequest{})
 }
 
 // doctor returns a line for each finding.
 func (a *testAgent) doctor() string {
 	a.t.Helper()
-	r, err := a.local.Doctor(a.t.Context(), connect.NewRequest(&shoalv1.DoctorRequest{}))
+	r, err := a.local.Doctor(a.t.Context(), &shoalv1.DoctorRequest{})
 	if err != nil {
 		a.t.Fatal(err)
 	}
 	var out strings.Builder
-	for _, c := range r.Msg.GetChecks() {
+	for _, c := range r.GetChecks() {
 		fmt.Fprintf(&out, "%s %s: %s (%s)\n", c.GetStatus(), c.GetName(), c.GetMessage(), c.GetHint())
 	}
 	return out.String()
@@ -152,7 +148,7 @@ func (a *testAgent) init(change ...func(*shoalv1.InitRequest)) error {
 	for _, c := range change {
 		c(r)
 	}
-	_, err := a.local.Init(context.Background(), connect.NewRequest(r))
+	_, err := a.local.Init(context.Background(), r)
 	return err
 }
 
@@ -168,7 +164,7 @@ func TestAgentLife(t *testing.T) {
 	}
 	a.start()
 	ctx := context.Background()
-	_, err := a.ctl.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{}))
+	_, err := a.ctl.ListNodes(ctx, &shoalv1.ListNodesRequest{})
 	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), "shoal init") {
 		t.Errorf("in no cluster: %v", err)
 	}
@@ -180,10 +176,10 @@ func TestAgentLife(t *testing.T) {
 		"data path port": {func() error { return a.init(func(r *shoalv1.InitRequest) { r.DataPathPort = 80 }) }, "data path port 80 is out of range"},
 		"address":        {func() error { return a.init(func(r *shoalv1.InitRequest) { r.ListenAddr = "192.0.2.1" }) }, "is not one of this machine's"},
 		"interface":      {func() error { return a.init(func(r *shoalv1.InitRequest) { r.AdvertiseAddr = "nosuchif0" }) }, "neither an address nor an interface"},
-		"leave":          {func() error { _, err := a.local.Leave(ctx, connect.NewRequest(&shoalv1.LeaveRequest{})); return err }, "in no cluster"},
-		"join nobody":    {func() error { _, err := a.local.Join(ctx, connect.NewRequest(&shoalv1.JoinRequest{})); return err }, "no manager address given"},
+		"leave":          {func() error { _, err := a.local.Leave(ctx, &shoalv1.LeaveRequest{}); return err }, "in no cluster"},
+		"join nobody":    {func() error { _, err := a.local.Join(ctx, &shoalv1.JoinRequest{}); return err }, "no manager address given"},
 		"join as a boss": {func() error {
-			_, err := a.local.Join(ctx, connect.NewRequest(&shoalv1.JoinRequest{Remote: "127.0.0.1", Role: "boss"}))
+			_, err := a.local.Join(ctx, &shoalv1.JoinRequest{Remote: "127.0.0.1", Role: "boss"})
 			return err
 		}, `role "boss"`},
 		"subnet size": {func() error { return a.init(func(r *shoalv1.InitRequest) { r.SubnetSize = 99 }) }, "99"},
@@ -215,18 +211,18 @@ func TestAgentLife(t *testing.T) {
 	a.stop()
 	a.start()
 	a.await("leads again", func() error {
-		_, err := a.ctl.CreateNetwork(ctx, connect.NewRequest(&shoalv1.CreateNetworkRequest{Name: "app"}))
+		_, err := a.ctl.CreateNetwork(ctx, &shoalv1.CreateNetworkRequest{Name: "app"})
 		return err
 	})
 	if now, err := a.info(); err != nil || now.Cluster != was.Cluster || now.Node.Id != was.Node.Id || now.Node.Number != 1 {
 		t.Errorf("after a restart: %v, %v", now, err)
 	}
 
-	_, err = a.local.Leave(ctx, connect.NewRequest(&shoalv1.LeaveRequest{}))
+	_, err = a.local.Leave(ctx, &shoalv1.LeaveRequest{})
 	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), "--force") {
 		t.Errorf("the last one leaves: %v", err)
 	}
-	if _, err := a.local.Leave(ctx, connect.NewRequest(&shoalv1.LeaveRequest{Force: true})); err != nil {
+	if _, err := a.local.Leave(ctx, &shoalv1.LeaveRequest{Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	if now, err := a.info(); err != nil || now.Cluster != "" || now.Node.Id == was.Node.Id {
@@ -259,17 +255,17 @@ func TestAgentJoin(t *testing.T) {
 		}
 		return netip.AddrPortFrom(netip.MustParseAddr(i.Node.Addr), uint16(i.Node.ControlPort)).String()
 	}
-	tok, err := a.ctl.ShowToken(ctx, connect.NewRequest(&shoalv1.ShowTokenRequest{Role: spec.RoleWorker}))
+	tok, err := a.ctl.ShowToken(ctx, &shoalv1.ShowTokenRequest{Role: spec.RoleWorker})
 	if err != nil {
 		t.Fatal(err)
 	}
-	token := tok.Msg.Token
+	token := tok.Token
 	free := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(porttest.Free(t))).String()
-	_, err = b.local.Join(ctx, connect.NewRequest(&shoalv1.JoinRequest{Remote: free, Token: token}))
+	_, err = b.local.Join(ctx, &shoalv1.JoinRequest{Remote: free, Token: token})
 	if connect.CodeOf(err) != connect.CodeUnavailable || !strings.Contains(err.Error(), "no manager answers at "+free) {
 		t.Errorf("join of nobody: %v", err)
 	}
-	if _, err := b.local.Join(ctx, connect.NewRequest(&shoalv1.JoinRequest{Remote: remote(a), Token: token})); err != nil {
+	if _, err := b.local.Join(ctx, &shoalv1.JoinRequest{Remote: remote(a), Token: token}); err != nil {
 		t.Fatal(err)
 	}
 	was, err := b.info()
@@ -277,7 +273,7 @@ func TestAgentJoin(t *testing.T) {
 		t.Fatalf("info %v, %v", was, err)
 	}
 	for _, role := range []string{spec.RoleManager, spec.RoleWorker} {
-		if _, err := a.ctl.UpdateNode(ctx, connect.NewRequest(&shoalv1.UpdateNodeRequest{Ref: "n2", Role: &role})); err != nil {
+		if _, err := a.ctl.UpdateNode(ctx, &shoalv1.UpdateNodeRequest{Ref: "n2", Role: &role}); err != nil {
 			t.Fatal(err)
 		}
 		b.await("is a "+role, func() error {
@@ -287,7 +283,7 @@ func TestAgentJoin(t *testing.T) {
 			return nil
 		})
 	}
-	if _, err := a.ctl.RemoveNode(ctx, connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: "n2", Force: true})); err != nil {
+	if _, err := a.ctl.RemoveNode(ctx, &shoalv1.RemoveNodeRequest{Ref: "n2", Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	b.await("left", func() error {
@@ -313,13 +309,13 @@ func TestStrays(t *testing.T) {
 	if d := a.doctor(); !namesStray.MatchString(d) {
 		t.Errorf("doctor says\n%s", d)
 	}
-	if _, err := a.local.Leave(ctx, connect.NewRequest(&shoalv1.LeaveRequest{})); err == nil || !strings.Contains(err.Error(), "in no cluster") {
+	if _, err := a.local.Leave(ctx, &shoalv1.LeaveRequest{}); err == nil || !strings.Contains(err.Error(), "in no cluster") {
 		t.Errorf("leave without force: %v", err)
 	}
 	if !a.tasks.has("t1") {
 		t.Error("leave without force removed t1")
 	}
-	if _, err := a.local.Leave(ctx, connect.NewRequest(&shoalv1.LeaveRequest{Force: true})); err != nil {
+	if _, err := a.local.Leave(ctx, &shoalv1.LeaveRequest{Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	if a.tasks.has("t1") {

@@ -23,10 +23,10 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/tasknode"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
@@ -75,7 +75,7 @@ func (m *member) buildControl() {
 	m.byID = &http.Client{Transport: m.directory.PerRun(m.peer.NodesBy(m.directory.ControlAddr).Transport)}
 	// By way of the agent's own socket, as every other client: the forwarder
 	// behind it finds the leader. Compressing assignments would take a fifth of the leader's time.
-	m.client = shoalv1connect.NewControlClient(m.fwd.Shortcut(peer.UnixClient(m.cfg.Socket)), "http://shoal",
+	m.client = rpc.NewControlClient(m.fwd.Shortcut(peer.UnixClient(m.cfg.Socket)), "http://shoal",
 		connect.WithAcceptCompression("gzip", nil, nil))
 	m.reports = report.New(report.Config{
 		Node: m.node, CPUs: m.cfg.CPUs, Labels: m.cfg.Labels, Assignment: m.assigned.Get,
@@ -238,8 +238,8 @@ func (m *member) buildStorage(id identity.Identity) {
 
 // dial returns a client for the images and volumes of another node. It asks for no compression: most layers are
 // compressed already, and a local network is faster than gzip.
-func (m *member) dial(node string) shoalv1connect.NodeClient {
-	return shoalv1connect.NewNodeClient(m.byID, "http://"+node, connect.WithAcceptCompression("gzip", nil, nil))
+func (m *member) dial(node string) rpc.NodeClient {
+	return rpc.NewNodeClient(m.byID, "http://"+node, connect.WithAcceptCompression("gzip", nil, nil))
 }
 
 // buildRenewal creates the part that keeps the certificate and the role.

@@ -21,21 +21,16 @@ import (
 )
 
 // Init makes a cluster of this node.
-func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRequest]) (*connect.Response[shoalv1.InitResponse], error) {
+func (a *localAPI) Init(ctx context.Context, r *shoalv1.InitRequest) (*shoalv1.InitResponse, error) {
 	if err := a.enter(ctx); err != nil {
 		return nil, err
 	}
 	defer a.mu.Unlock()
-	if req.Msg.ForceNewCluster {
-		resp, err := a.recoverCluster(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return connect.NewResponse(resp), nil
+	if r.ForceNewCluster {
+		return a.recoverCluster(ctx)
 	}
-	r := req.Msg
 	if a.identity().Cluster.ID != "" && r.GetSolo() {
-		return connect.NewResponse(&shoalv1.InitResponse{}), nil
+		return &shoalv1.InitResponse{}, nil
 	}
 	if a.identity().Cluster.ID != "" && !a.identity().Solo {
 		return nil, apierr.InCluster(a.identity().Cluster.ID)
@@ -91,7 +86,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 	}
 	if err := a.clear(ctx); errors.Is(err, errHolds) && !r.GetEncrypt() {
 		resp, err := a.openSolo(ctx, ident, r.GetAutolock())
-		return connect.NewResponse(resp), err
+		return resp, err
 	} else if err != nil {
 		return nil, err
 	}
@@ -147,7 +142,7 @@ func (a *localAPI) Init(ctx context.Context, req *connect.Request[shoalv1.InitRe
 	}
 	a.setMember(m)
 	m.reports.AwaitKnown(ctx)
-	return connect.NewResponse(initResponse(cluster.ID, m.node(), tr)), nil
+	return initResponse(cluster.ID, m.node(), tr), nil
 }
 
 func initResponse(cluster string, node spec.Node, tr *state.Trust) *shoalv1.InitResponse {

@@ -15,8 +15,8 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/solo"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/internal/node/assignment"
@@ -27,12 +27,12 @@ import (
 )
 
 // Join makes this node a member of the cluster that a manager names.
-func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRequest]) (*connect.Response[shoalv1.JoinResponse], error) {
+func (a *localAPI) Join(ctx context.Context, req *shoalv1.JoinRequest) (*shoalv1.JoinResponse, error) {
 	if err := a.enter(ctx); err != nil {
 		return nil, err
 	}
 	defer a.mu.Unlock()
-	if req.Msg.GetRejoin() {
+	if req.GetRejoin() {
 		m := a.current()
 		if m == nil || m.self.Get().Solo {
 			return nil, apierr.Precondition("this node is in no cluster, or hasn't started: see 'shoal doctor', or join with a token")
@@ -41,15 +41,15 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 		if m.self.Get().Cluster.Mesh {
 			ask = m.mesh.Ask
 		}
-		if err := rejoin(ctx, ask, req.Msg.GetRemote()); err != nil {
+		if err := rejoin(ctx, ask, req.GetRemote()); err != nil {
 			return nil, err
 		}
-		return connect.NewResponse(&shoalv1.JoinResponse{Cluster: m.self.Get().Cluster.ID, Node: api.Node(m.node())}), nil
+		return &shoalv1.JoinResponse{Cluster: m.self.Get().Cluster.ID, Node: api.Node(m.node())}, nil
 	}
 	if a.identity().Cluster.ID != "" && !a.identity().Solo {
 		return nil, apierr.InCluster(a.identity().Cluster.ID)
 	}
-	j := &join{a: a.Agent, req: req.Msg}
+	j := &join{a: a.Agent, req: req}
 	if err := j.read(); err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (a *localAPI) Join(ctx context.Context, req *connect.Request[shoalv1.JoinRe
 	j.m.reports.AwaitKnown(ctx)
 	joined := api.Node(j.m.node())
 	joined.Message = goesOn
-	return connect.NewResponse(&shoalv1.JoinResponse{Cluster: j.ident.Cluster.ID, Node: joined, Warnings: j.warnings}), nil
+	return &shoalv1.JoinResponse{Cluster: j.ident.Cluster.ID, Node: joined, Warnings: j.warnings}, nil
 }
 
 // join is one attempt to join. Its steps fill it in.
@@ -164,12 +164,11 @@ func (j *join) ask(ctx context.Context) (*shoalv1.JoinNodeResponse, error) {
 	defer joiner.CloseIdleConnections()
 	node := j.m.node()
 	node.Availability, node.Mesh = cmp.Or(j.req.Availability, node.Availability), j.m.mesh.Offer()
-	answer, err := shoalv1connect.NewControlClient(joiner, "http://"+j.remote).JoinNode(ctx,
-		connect.NewRequest(&shoalv1.JoinNodeRequest{Node: api.Node(node), Token: j.token.Secret, Csr: csr}))
+	resp, err := rpc.NewControlClient(joiner, "http://"+j.remote).JoinNode(ctx,
+		&shoalv1.JoinNodeRequest{Node: api.Node(node), Token: j.token.Secret, Csr: csr})
 	if err != nil {
 		return nil, joining.Explain(j.remote, err)
 	}
-	resp := answer.Msg
 	j.managers, j.warnings = joining.Addrs(resp.Managers), joining.Overlaps(resp.GetSubnets(), j.a.cfg.HostRoutes)
 	if j.ident.Cluster, err = joining.ClusterOf(resp.Cluster); err != nil {
 		return nil, err
@@ -310,7 +309,7 @@ func (m *member) unjoin(ctx context.Context, managers []string) error {
 	defer client.CloseIdleConnections()
 	var errs []error
 	for _, c := range joining.Clients(client, managers) { // one of them leads
-		_, err := c.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.self.Get().NodeID}))
+		_, err := c.LeaveNode(ctx, &shoalv1.LeaveNodeRequest{Node: m.self.Get().NodeID})
 		if err == nil {
 			return nil
 		}

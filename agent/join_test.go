@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/runtime"
@@ -33,11 +31,11 @@ func TestNewNodeIsKnown(t *testing.T) {
 	a.cfg.Images, b.cfg.Images = lateStore{}, lateStore{}
 	known := func(name string) {
 		t.Helper()
-		resp, err := a.ctl.ListNodes(t.Context(), connect.NewRequest(&shoalv1.ListNodesRequest{}))
+		resp, err := a.ctl.ListNodes(t.Context(), &shoalv1.ListNodesRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		nodes := resp.Msg.GetNodes()
+		nodes := resp.GetNodes()
 		if n := nodes[len(nodes)-1]; n.GetName() != name || n.GetContainersWhy() != errLate.Error() || n.GetNanoCpus() == 0 || !n.GetEncrypts() && n.GetEncryptsWhy() == "" {
 			t.Errorf("the managers don't know what %s can run: %v", name, n)
 		}
@@ -48,12 +46,12 @@ func TestNewNodeIsKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 	known("n1")
-	token, err := a.ctl.ShowToken(t.Context(), connect.NewRequest(&shoalv1.ShowTokenRequest{Role: spec.RoleWorker}))
+	token, err := a.ctl.ShowToken(t.Context(), &shoalv1.ShowTokenRequest{Role: spec.RoleWorker})
 	if err != nil {
 		t.Fatal(err)
 	}
-	join := &shoalv1.JoinRequest{Remote: fmt.Sprint("127.0.0.1:", a.cfg.ControlPort), Token: token.Msg.GetToken()}
-	if _, err := b.local.Join(t.Context(), connect.NewRequest(join)); err != nil {
+	join := &shoalv1.JoinRequest{Remote: fmt.Sprint("127.0.0.1:", a.cfg.ControlPort), Token: token.GetToken()}
+	if _, err := b.local.Join(t.Context(), join); err != nil {
 		t.Fatal(err)
 	}
 	known("n2")

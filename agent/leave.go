@@ -18,11 +18,11 @@ import (
 
 // Leave takes this node out of its cluster and removes everything Shoal made
 // on it.
-func (a *localAPI) Leave(ctx context.Context, req *connect.Request[shoalv1.LeaveRequest]) (*connect.Response[shoalv1.LeaveResponse], error) {
-	if err := a.leave(ctx, req.Msg.Force); err != nil {
+func (a *localAPI) Leave(ctx context.Context, req *shoalv1.LeaveRequest) (*shoalv1.LeaveResponse, error) {
+	if err := a.leave(ctx, req.Force); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.LeaveResponse{}), nil
+	return &shoalv1.LeaveResponse{}, nil
 }
 
 func (a *Agent) leave(ctx context.Context, force bool) error {
@@ -88,7 +88,7 @@ func (m *member) depart(ctx context.Context, force bool) error {
 	const patience = 15 * time.Second
 	listing, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	resp, err := m.client.ListNodes(listing, connect.NewRequest(&shoalv1.ListNodesRequest{}))
+	resp, err := m.client.ListNodes(listing, &shoalv1.ListNodesRequest{})
 	if err != nil {
 		if force {
 			return nil
@@ -96,7 +96,7 @@ func (m *member) depart(ctx context.Context, force bool) error {
 		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("can't tell the managers: %w: run 'shoal leave --force' to leave anyway", err))
 	}
 	managers, others := 0, 0
-	for _, n := range resp.Msg.Nodes {
+	for _, n := range resp.Nodes {
 		if n.Id != m.self.Get().NodeID {
 			others++
 			if n.Role == spec.RoleManager {
@@ -116,7 +116,7 @@ func (m *member) depart(ctx context.Context, force bool) error {
 	stay := m.addresses.Yield(ctx) // while the other nodes still listen to this one
 	ctx, cancel = context.WithTimeout(ctx, patience)
 	defer cancel()
-	_, err = m.client.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: m.self.Get().NodeID}))
+	_, err = m.client.LeaveNode(ctx, &shoalv1.LeaveNodeRequest{Node: m.self.Get().NodeID})
 	if err != nil {
 		stay()
 	}

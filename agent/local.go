@@ -5,13 +5,12 @@ import (
 	"errors"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/fastpath"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
@@ -24,7 +23,7 @@ import (
 type localAPI struct{ *Agent }
 
 // Info tells who this node is.
-func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequest]) (*connect.Response[shoalv1.InfoResponse], error) {
+func (a *localAPI) Info(ctx context.Context, _ *shoalv1.InfoRequest) (*shoalv1.InfoResponse, error) {
 	resp := &shoalv1.InfoResponse{Version: a.cfg.Version, DataPath: a.cfg.VIP.Name(), DataPathReason: a.cfg.VIPReason, FastPath: a.cfg.FastPath != nil, FastPathReason: fastpath.Reason(a.cfg.FastPath, a.cfg.FastPathReason), DataDir: a.cfg.DataDir, Level: state.Level, LevelBrings: state.Levels[state.Level]}
 	resp.ContainersOk, resp.Containers = imagesnode.Health(ctx, a.cfg.Images)
 	resp.Limits, resp.Machine = cgroup.Supported().String(), machine.Describe()
@@ -56,7 +55,7 @@ func (a *localAPI) Info(ctx context.Context, _ *connect.Request[shoalv1.InfoRequ
 		resp.CertificateFromMs, resp.CertificateEndMs, resp.CertificateRole = 0, 0, ""
 		resp.Node = &shoalv1.NodeInfo{Id: id.NodeID, Name: id.Name, DataPath: a.cfg.VIP.Name()}
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // managersOf returns where the managers of an assignment listen.
@@ -73,13 +72,13 @@ func managersOf(a *assignment.Assignment) (out []*shoalv1.NodeInfo) {
 }
 
 // Doctor looks for what is wrong here.
-func (a *localAPI) Doctor(ctx context.Context, req *connect.Request[shoalv1.DoctorRequest]) (*connect.Response[shoalv1.DoctorResponse], error) {
-	ctx = access.Attribute(ctx, access.Of(req.Header()))
-	return connect.NewResponse(a.doctor(ctx, true)), nil
+func (a *localAPI) Doctor(ctx context.Context, req *shoalv1.DoctorRequest) (*shoalv1.DoctorResponse, error) {
+	ctx = access.Attribute(ctx, access.Of(rpc.Incoming(ctx)))
+	return a.doctor(ctx, true), nil
 }
 
 // Unlock opens the managers' log of this node.
-func (a *localAPI) Unlock(ctx context.Context, req *connect.Request[shoalv1.UnlockRequest]) (*connect.Response[shoalv1.UnlockResponse], error) {
+func (a *localAPI) Unlock(ctx context.Context, req *shoalv1.UnlockRequest) (*shoalv1.UnlockResponse, error) {
 	for !a.mu.TryRLock() { // it may be starting
 		if !sleep.For(ctx, 20*time.Millisecond) {
 			return nil, ctx.Err()
@@ -90,9 +89,9 @@ func (a *localAPI) Unlock(ctx context.Context, req *connect.Request[shoalv1.Unlo
 	if m == nil {
 		return nil, a.noMember()
 	}
-	if err := m.manager.Unlock(ctx, req.Msg.Key); err != nil {
+	if err := m.manager.Unlock(ctx, req.Key); err != nil {
 		return nil, err
 	}
 	m.renewal.Wake()
-	return connect.NewResponse(&shoalv1.UnlockResponse{}), nil
+	return &shoalv1.UnlockResponse{}, nil
 }

@@ -24,11 +24,11 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/tasknode"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/gossip"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
@@ -77,8 +77,8 @@ type member struct {
 	raft     *peer.Conns  // raft's share of the port
 	http     net.Listener // the API's share of it
 	fwd      *control.Forwarder
-	client   shoalv1connect.ControlClient // by way of fwd
-	byID     *http.Client                 // calls nodes by their IDs
+	client   rpc.ControlClient // by way of fwd
+	byID     *http.Client      // calls nodes by their IDs
 
 	// newMember creates these parts, because init and join need them before the node starts.
 	self      *identity.Keeper

@@ -51,8 +51,8 @@ func (a *localAPI) recoverCluster(ctx context.Context) (*shoalv1.InitResponse, e
 }
 
 // RestoreSnapshot makes the cluster of a snapshot, with this node as its manager.
-func (a *localAPI) RestoreSnapshot(ctx context.Context, req *connect.Request[shoalv1.RestoreSnapshotRequest]) (*connect.Response[shoalv1.InitResponse], error) {
-	info, st, err := control.ReadSnapshot(req.Msg.Snapshot)
+func (a *localAPI) RestoreSnapshot(ctx context.Context, req *shoalv1.RestoreSnapshotRequest) (*shoalv1.InitResponse, error) {
+	info, st, err := control.ReadSnapshot(req.Snapshot)
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
@@ -62,9 +62,9 @@ func (a *localAPI) RestoreSnapshot(ctx context.Context, req *connect.Request[sho
 	defer a.mu.Unlock()
 	var resp *shoalv1.InitResponse
 	if a.identity().Cluster.ID != "" && !a.identity().Solo {
-		resp, err = a.restoreHere(ctx, req.Msg, info, st)
+		resp, err = a.restoreHere(ctx, req, info, st)
 	} else if err = a.clear(ctx); err == nil {
-		resp, err = a.restoreNew(req.Msg.AdvertiseAddr, st)
+		resp, err = a.restoreNew(req.AdvertiseAddr, st)
 	}
 	if err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func (a *localAPI) RestoreSnapshot(ctx context.Context, req *connect.Request[sho
 	for _, n := range resp.Lost {
 		a.log.Warn("restored the cluster without a lost manager", "lost", n.Name, "id", n.Id)
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // restoreHere replaces the state of the cluster that this node is the only manager

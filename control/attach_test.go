@@ -37,20 +37,20 @@ func TestWorkerAttaches(t *testing.T) {
 			Spec: &shoalv1.TaskSpec{Hostname: "db", Command: []string{"true"}, Owner: &shoalv1.Owner{Kind: spec.OwnerCNI, Id: name, Netns: "/run/netns/x"}}}}}
 	}
 	program, own := &shoalv1.TaskSpec{Command: []string{"true"}}, spec.NewID()
-	must(user.CreateNetwork(ctx, connect.NewRequest(&shoalv1.CreateNetworkRequest{Name: "app", Subnets: []string{"10.77.0.0/29"}})))
-	must(user.CreateNetwork(ctx, connect.NewRequest(&shoalv1.CreateNetworkRequest{Name: "closed", Unattachable: true})))
-	must(user.CreateService(ctx, connect.NewRequest(&shoalv1.CreateServiceRequest{Spec: &shoalv1.ServiceSpec{Name: "web", Task: program, Networks: on("app", "www")}})))
-	must(user.CreateTask(ctx, connect.NewRequest(&shoalv1.CreateTaskRequest{Id: own, Name: "db", Node: w.node.ID, Spec: program, Networks: on("app", "sql")})))
+	must(user.CreateNetwork(ctx, &shoalv1.CreateNetworkRequest{Name: "app", Subnets: []string{"10.77.0.0/29"}}))
+	must(user.CreateNetwork(ctx, &shoalv1.CreateNetworkRequest{Name: "closed", Unattachable: true}))
+	must(user.CreateService(ctx, &shoalv1.CreateServiceRequest{Spec: &shoalv1.ServiceSpec{Name: "web", Task: program, Networks: on("app", "www")}}))
+	must(user.CreateTask(ctx, &shoalv1.CreateTaskRequest{Id: own, Name: "db", Node: w.node.ID, Spec: program, Networks: on("app", "sql")}))
 	others := create("theirs", on("closed"))
 	others.Node = m.node.ID
-	theirs, err := user.ChangeAttached(ctx, connect.NewRequest(others))
+	theirs, err := user.ChangeAttached(ctx, others)
 	must(nil, err)
 
 	first := create("box", on("app", "crate"))
-	must(worker.ChangeAttached(ctx, connect.NewRequest(first)))
-	made, err := worker.ChangeAttached(ctx, connect.NewRequest(first)) // as after a lost answer
+	must(worker.ChangeAttached(ctx, first))
+	made, err := worker.ChangeAttached(ctx, first) // as after a lost answer
 	must(nil, err)
-	box := made.Msg.GetTask()
+	box := made.GetTask()
 	if box.GetNode() != w.node.ID || box.GetId() == first.GetCreate().GetId() || box.GetSpec().GetHostname() != "" || len(box.GetSpec().GetCommand()) > 0 {
 		t.Errorf("the worker has chosen too much of %v", box)
 	}
@@ -71,7 +71,7 @@ func TestWorkerAttaches(t *testing.T) {
 		{create("sql", on("app")), "task db has the name"},
 		{create("x", on("app", "example.com")), "without dots"},
 		{&change{Change: &shoalv1.ChangeAttachedRequest_Remove{Remove: own}}, "no such attached"},
-		{&change{Change: &shoalv1.ChangeAttachedRequest_Remove{Remove: theirs.Msg.GetTask().GetId()}}, "no such attached"},
+		{&change{Change: &shoalv1.ChangeAttachedRequest_Remove{Remove: theirs.GetTask().GetId()}}, "no such attached"},
 		{&change{Change: &shoalv1.ChangeAttachedRequest_Update{Update: &shoalv1.UpdateTaskRequest{Ref: own}}}, "no such attached"},
 		{&change{Change: &shoalv1.ChangeAttachedRequest_Rename{Rename: &shoalv1.RenameTaskRequest{Ref: box.GetId(), Name: "sql"}}}, "task db has the name"},
 		{&change{Change: &shoalv1.ChangeAttachedRequest_Connect{Connect: &shoalv1.ConnectNetworkRequest{Target: box.GetId(), Network: "closed"}}}, "--attachable=false"},
@@ -80,26 +80,26 @@ func TestWorkerAttaches(t *testing.T) {
 		if c.req.GetNode() == "" {
 			c.req.Node = w.node.ID
 		}
-		if _, err := worker.ChangeAttached(ctx, connect.NewRequest(c.req)); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := worker.ChangeAttached(ctx, c.req); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v: %v, want %q", c.req, err, c.want)
 		}
 	}
-	_, err = user.CreateService(ctx, connect.NewRequest(&shoalv1.CreateServiceRequest{Spec: &shoalv1.ServiceSpec{Name: "late", Task: program, Networks: on("app", "crate")}}))
+	_, err = user.CreateService(ctx, &shoalv1.CreateServiceRequest{Spec: &shoalv1.ServiceSpec{Name: "late", Task: program, Networks: on("app", "crate")}})
 	if connect.CodeOf(err) != connect.CodeAlreadyExists {
 		t.Errorf("a service shares the alias of a worker's container: %v", err)
 	}
 
-	tasks, err := worker.ListAttached(ctx, connect.NewRequest(&shoalv1.ListAttachedRequest{Node: w.node.ID}))
+	tasks, err := worker.ListAttached(ctx, &shoalv1.ListAttachedRequest{Node: w.node.ID})
 	must(nil, err)
-	nets, err := worker.ListAttachable(ctx, connect.NewRequest(&shoalv1.ListAttachableRequest{Node: w.node.ID}))
+	nets, err := worker.ListAttachable(ctx, &shoalv1.ListAttachableRequest{Node: w.node.ID})
 	must(nil, err)
-	if len(tasks.Msg.GetTasks()) != 1 || strings.Contains(nets.Msg.String(), "closed") {
-		t.Errorf("the worker sees %v and %v", tasks.Msg, nets.Msg)
+	if len(tasks.GetTasks()) != 1 || strings.Contains(nets.String(), "closed") {
+		t.Errorf("the worker sees %v and %v", tasks, nets)
 	}
 	for _, want := range []string{"10.77.0.6", "10.77.0.5", "10.77.0.6"} { // all others are taken
-		got, err := worker.OfferAddress(ctx, connect.NewRequest(&shoalv1.OfferAddressRequest{Node: w.node.ID, Network: "app", Subnet: "10.77.0.0/29"}))
-		if must(nil, err); got.Msg.GetAddr() != want {
-			t.Errorf("offered %v, want %s", got.Msg, want)
+		got, err := worker.OfferAddress(ctx, &shoalv1.OfferAddressRequest{Node: w.node.ID, Network: "app", Subnet: "10.77.0.0/29"})
+		if must(nil, err); got.GetAddr() != want {
+			t.Errorf("offered %v, want %s", got, want)
 		}
 	}
 }

@@ -16,18 +16,18 @@ func TestUpdateBlob(t *testing.T) {
 	n := firstManager(t)
 	labels := map[string]string{"a": "b"}
 	eventually(t, "secret", func() error {
-		_, err := n.ctl.CreateBlob(testCtx(t), connect.NewRequest(&shoalv1.CreateBlobRequest{Blob: &shoalv1.Blob{Kind: string(spec.KindSecret), Name: "pw", Labels: labels, Data: []byte("x")}}))
+		_, err := n.ctl.CreateBlob(testCtx(t), &shoalv1.CreateBlobRequest{Blob: &shoalv1.Blob{Kind: string(spec.KindSecret), Name: "pw", Labels: labels, Data: []byte("x")}})
 		if connect.CodeOf(err) == connect.CodeAlreadyExists {
 			return nil
 		}
 		return err
 	})
 	update := func(labels map[string]string, data string) (*shoalv1.Blob, error) {
-		resp, err := n.ctl.UpdateBlob(testCtx(t), connect.NewRequest(&shoalv1.UpdateBlobRequest{Kind: string(spec.KindSecret), Ref: "pw", Labels: labels, Data: []byte(data)}))
+		resp, err := n.ctl.UpdateBlob(testCtx(t), &shoalv1.UpdateBlobRequest{Kind: string(spec.KindSecret), Ref: "pw", Labels: labels, Data: []byte(data)})
 		if err != nil {
 			return nil, err
 		}
-		return resp.Msg.Blob, nil
+		return resp.Blob, nil
 	}
 	was, err := update(labels, "x")
 	if err != nil || was.Name != "pw" || len(was.Data) > 0 {

@@ -25,7 +25,7 @@ func TestReportsHaveABudget(t *testing.T) {
 	n, w := withWorker(t)
 	hostile := n.as(w.node.ID, spec.RoleWorker)
 	report := func(ctx context.Context, platform string) error {
-		_, err := hostile.Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Platform: platform}))
+		_, err := hostile.Report(ctx, &shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Platform: platform})
 		return err
 	}
 	var kept atomic.Int64
@@ -73,7 +73,7 @@ func TestReportsAreBounded(t *testing.T) {
 	if err := createNetwork(n, "app"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID})); err != nil {
+	if _, err := n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID}); err != nil {
 		t.Fatal(err)
 	}
 	for _, on := range []string{"node1", "worker"} {
@@ -122,7 +122,7 @@ func TestReportsAreBounded(t *testing.T) {
 	if len(r.Platform) > leader.MaxWord+3 || len(r.DataPath) > leader.MaxWord+3 || len(r.ContainersWhy) > leader.MaxSaid+3 {
 		t.Errorf("%d, %d, %d bytes", len(r.Platform), len(r.DataPath), len(r.ContainersWhy))
 	}
-	if _, err := n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(r)); err != nil {
+	if _, err := n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), r); err != nil {
 		t.Error(err)
 	}
 }
@@ -139,7 +139,7 @@ func TestReportsDontBringANodeBack(t *testing.T) {
 		wg.Go(func() {
 			for k := 0; !removed.Load(); k++ {
 				r := &shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Platform: fmt.Sprint(i, k)}
-				if _, err := worker.Report(t.Context(), connect.NewRequest(r)); err == nil {
+				if _, err := worker.Report(t.Context(), r); err == nil {
 					kept.Add(1)
 				}
 			}
@@ -152,7 +152,7 @@ func TestReportsDontBringANodeBack(t *testing.T) {
 		return nil
 	})
 	remove := func() error {
-		_, err := n.ctl.RemoveNode(testCtx(t), connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: w.node.ID, Force: true}))
+		_, err := n.ctl.RemoveNode(testCtx(t), &shoalv1.RemoveNodeRequest{Ref: w.node.ID, Force: true})
 		return err
 	}
 	if err := remove(); err != nil {

@@ -3,8 +3,6 @@ package control
 import (
 	"testing"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
@@ -27,11 +25,11 @@ func TestReportedCause(t *testing.T) {
 		n.report(n.node.ID, func(*shoalv1.Task) *shoalv1.TaskStatus {
 			return &shoalv1.TaskStatus{State: "running", Message: spec.Idle, Cause: &shoalv1.Cause{Code: cause.Idle}}
 		})
-		resp, err := n.ctl.ListTasks(testCtx(t), connect.NewRequest(&shoalv1.ListTasksRequest{}))
+		resp, err := n.ctl.ListTasks(testCtx(t), &shoalv1.ListTasksRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if st := resp.Msg.Tasks[0].Status; st.Message != spec.Idle || st.GetCause().GetCode() != want {
+		if st := resp.Tasks[0].Status; st.Message != spec.Idle || st.GetCause().GetCode() != want {
 			t.Errorf("level %d: the task has %v, want the code %q", n.level(), st, want)
 		}
 	}

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -19,7 +17,7 @@ func TestCheckChanges(t *testing.T) {
 			Ports: []*shoalv1.Port{{Published: port, Target: 80, Protocol: spec.TCP, Mode: spec.PortIngress}}}
 	}
 	eventually(t, "service", func() error {
-		_, err := n.ctl.CreateService(testCtx(t), connect.NewRequest(&shoalv1.CreateServiceRequest{Id: "oldoldoldold", Spec: service("old", "default", 8080)}))
+		_, err := n.ctl.CreateService(testCtx(t), &shoalv1.CreateServiceRequest{Id: "oldoldoldold", Spec: service("old", "default", 8080)})
 		return err
 	})
 	withSecret := service("db", "app1", 8081)
@@ -45,17 +43,17 @@ func TestCheckChanges(t *testing.T) {
 	for _, s := range steps {
 		req.Changes = append(req.Changes, s.change)
 	}
-	resp, err := n.ctl.CheckChanges(testCtx(t), connect.NewRequest(req))
-	if err != nil || len(resp.Msg.Results) != len(steps) {
+	resp, err := n.ctl.CheckChanges(testCtx(t), req)
+	if err != nil || len(resp.Results) != len(steps) {
 		t.Fatalf("%v: %v", err, resp)
 	}
-	for i, r := range resp.Msg.Results {
+	for i, r := range resp.Results {
 		if want := steps[i].want; (r.Code == 0) != (want == "") || !strings.Contains(r.Error, want) {
 			t.Errorf("change %d: %v, want %q", i, r, want)
 		}
 	}
-	services, err := n.ctl.ListServices(testCtx(t), connect.NewRequest(&shoalv1.ListServicesRequest{}))
-	if err != nil || len(services.Msg.Services) != 1 || services.Msg.Services[0].Id != "oldoldoldold" {
+	services, err := n.ctl.ListServices(testCtx(t), &shoalv1.ListServicesRequest{})
+	if err != nil || len(services.Services) != 1 || services.Services[0].Id != "oldoldoldold" {
 		t.Errorf("services after the check: %v, %v", services, err)
 	}
 	if names, err := networkNames(n); err != nil || strings.Contains(strings.Join(names, " "), "app") {

@@ -24,9 +24,7 @@ type clusterCalls struct {
 }
 
 // ShowCluster returns what was fixed at init, and the settings.
-func (s *clusterCalls) ShowCluster(
-	context.Context, *connect.Request[shoalv1.ShowClusterRequest],
-) (*connect.Response[shoalv1.ShowClusterResponse], error) {
+func (s *clusterCalls) ShowCluster(context.Context, *shoalv1.ShowClusterRequest) (*shoalv1.ShowClusterResponse, error) {
 	resp := &shoalv1.ShowClusterResponse{}
 	var managers []spec.Node
 	err := s.h.Answer(func(st *state.State) error {
@@ -46,63 +44,59 @@ func (s *clusterCalls) ShowCluster(
 		return nil
 	})
 	resp.UnlikeAutolock, resp.ManagersDown = s.voting.unlike(managers, resp.GetAutolock())
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // UpdateCluster replaces the settings.
-func (s *clusterCalls) UpdateCluster(
-	ctx context.Context, req *connect.Request[shoalv1.UpdateClusterRequest],
-) (*connect.Response[shoalv1.UpdateClusterResponse], error) {
-	in := cmp.Or(req.Msg.GetSettings(), &shoalv1.ClusterSettings{})
-	cmd := &state.UpdateCluster{Version: req.Msg.GetVersion(), ContainerScope: req.Msg.GetContainerScope(), Settings: state.Settings{
+func (s *clusterCalls) UpdateCluster(ctx context.Context, req *shoalv1.UpdateClusterRequest) (*shoalv1.UpdateClusterResponse, error) {
+	in := cmp.Or(req.GetSettings(), &shoalv1.ClusterSettings{})
+	cmd := &state.UpdateCluster{Version: req.GetVersion(), ContainerScope: req.GetContainerScope(), Settings: state.Settings{
 		TaskHistory: in.TaskHistory, SnapshotEntries: in.GetSnapshotEntries(), TrailingEntries: in.GetTrailingEntries(),
 		Docker: in.GetDocker(), Updated: time.Now().UnixMilli(),
 	}}
-	if cmd.PlainTCP = req.Msg.PlainTcp; req.Msg.MeshIsolation != nil {
-		cmd.MeshIsolation = map[bool]string{true: spec.IsolationOn, false: spec.IsolationOff}[req.Msg.GetMeshIsolation()]
+	if cmd.PlainTCP = req.PlainTcp; req.MeshIsolation != nil {
+		cmd.MeshIsolation = map[bool]string{true: spec.IsolationOn, false: spec.IsolationOff}[req.GetMeshIsolation()]
 	}
 	_, err := s.h.Propose(ctx, state.Command{UpdateCluster: cmd})
-	return connect.NewResponse(&shoalv1.UpdateClusterResponse{}), err
+	return &shoalv1.UpdateClusterResponse{}, err
 }
 
 // SetAutolock switches autolock on or off. The managers follow afterwards: see ShowCluster.
-func (s *clusterCalls) SetAutolock(
-	ctx context.Context, req *connect.Request[shoalv1.SetAutolockRequest],
-) (*connect.Response[shoalv1.SetAutolockResponse], error) {
+func (s *clusterCalls) SetAutolock(ctx context.Context, req *shoalv1.SetAutolockRequest) (*shoalv1.SetAutolockResponse, error) {
 	t, _, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
-	if req.Msg.On == (t.Unlock != "") {
-		return connect.NewResponse(&shoalv1.SetAutolockResponse{Key: t.Unlock}), nil
+	if req.On == (t.Unlock != "") {
+		return &shoalv1.SetAutolockResponse{Key: t.Unlock}, nil
 	}
 	c := &state.RotateUnlock{Was: t.UnlockGeneration, Switch: true}
-	if req.Msg.On {
+	if req.On {
 		c.Key = NewUnlockKey()
 	}
 	res, err := s.h.Propose(ctx, leader.Noting(c.Key, state.Command{RotateUnlock: c}))
-	return connect.NewResponse(&shoalv1.SetAutolockResponse{Key: res.Note}), err
+	return &shoalv1.SetAutolockResponse{Key: res.Note}, err
 }
 
 // UnlockKey tells the key that managers ask for after a start, or replaces it.
-func (s *clusterCalls) UnlockKey(ctx context.Context, req *connect.Request[shoalv1.UnlockKeyRequest]) (*connect.Response[shoalv1.UnlockKeyResponse], error) {
+func (s *clusterCalls) UnlockKey(ctx context.Context, req *shoalv1.UnlockKeyRequest) (*shoalv1.UnlockKeyResponse, error) {
 	t, _, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
-	if !req.Msg.Rotate {
-		return connect.NewResponse(&shoalv1.UnlockKeyResponse{Key: t.Unlock}), nil
+	if !req.Rotate {
+		return &shoalv1.UnlockKeyResponse{Key: t.Unlock}, nil
 	}
 	key := NewUnlockKey()
 	res, err := s.h.Propose(ctx, leader.Noting(key, state.Command{RotateUnlock: &state.RotateUnlock{Key: key, Was: t.UnlockGeneration}}))
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.UnlockKeyResponse{Key: res.Note}), nil
+	return &shoalv1.UnlockKeyResponse{Key: res.Note}, nil
 }
 
 // SaveSnapshot returns all that the managers hold.
-func (s *clusterCalls) SaveSnapshot(context.Context, *connect.Request[shoalv1.SaveSnapshotRequest]) (*connect.Response[shoalv1.SaveSnapshotResponse], error) {
+func (s *clusterCalls) SaveSnapshot(context.Context, *shoalv1.SaveSnapshotRequest) (*shoalv1.SaveSnapshotResponse, error) {
 	resp := &shoalv1.SaveSnapshotResponse{}
 	err := s.h.Answer(func(st *state.State) (err error) {
 		if st.Trust() == nil {
@@ -114,5 +108,5 @@ func (s *clusterCalls) SaveSnapshot(context.Context, *connect.Request[shoalv1.Sa
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }

@@ -23,8 +23,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 	"github.com/shoalnet/shoal/internal/testkit/porttest"
 	"github.com/shoalnet/shoal/peer"
@@ -63,8 +63,8 @@ type simNode struct {
 	shows  string     // role in its certificate; empty: its role
 	link   *slowLink  // that others reach it by; nil: directly
 	peer   *peer.Peer
-	client *http.Client                 // of its own socket
-	ctl    shoalv1connect.ControlClient // through this node's own forwarder
+	client *http.Client      // of its own socket
+	ctl    rpc.ControlClient // through this node's own forwarder
 }
 
 // testTrust is the authority of testCluster.
@@ -94,10 +94,10 @@ func credentials(t *testing.T, root *peer.Root, id, role string) *peer.Credentia
 }
 
 // as calls this node with the certificate of another.
-func (n *simNode) as(id, role string) shoalv1connect.ControlClient {
+func (n *simNode) as(id, role string) rpc.ControlClient {
 	p := peer.New(peer.Config{Credentials: credentials(n.t, n.root, id, role)})
 	n.t.Cleanup(p.Close)
-	return shoalv1connect.NewControlClient(p.Managers(), "http://"+n.addr())
+	return rpc.NewControlClient(p.Managers(), "http://"+n.addr())
 }
 
 // newNode makes a node that is not started.
@@ -149,7 +149,7 @@ func (n *simNode) start() {
 	}
 	n.wg.Go(func() { _ = srv.Serve(local) })
 	n.client = peer.UnixClient(socket)
-	n.ctl = shoalv1connect.NewControlClient(n.client, "http://shoal")
+	n.ctl = rpc.NewControlClient(n.client, "http://shoal")
 	if n.node.Role != spec.RoleManager {
 		return
 	}
@@ -257,7 +257,7 @@ func newCluster(t *testing.T, managers int) []*simNode {
 // join asks via to take n in.
 func join(t *testing.T, via, n *simNode) *shoalv1.JoinNodeResponse {
 	t.Helper()
-	resp, err := n.joiner(via).JoinNode(testCtx(t), connect.NewRequest(n.joinRequest()))
+	resp, err := n.joiner(via).JoinNode(testCtx(t), n.joinRequest())
 	if err != nil {
 		t.Fatalf("join %s: %v", n.node.Name, err)
 	}
@@ -265,22 +265,22 @@ func join(t *testing.T, via, n *simNode) *shoalv1.JoinNodeResponse {
 		eventually(t, "report of "+n.node.Name, func() error {
 			var err error
 			for _, o := range append([]string{via.addr()}, via.sees...) {
-				c := shoalv1connect.NewControlClient(n.fwd.client, "http://"+o)
-				if _, err = c.Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: n.node.ID, ManagerReady: true})); err == nil {
+				c := rpc.NewControlClient(n.fwd.client, "http://"+o)
+				if _, err = c.Report(testCtx(t), &shoalv1.ReportRequest{Node: n.node.ID, ManagerReady: true}); err == nil {
 					return nil
 				}
 			}
 			return err
 		})
 	}
-	return resp.Msg
+	return resp
 }
 
 // joiner calls via as a node that has a token and no certificate.
-func (n *simNode) joiner(via *simNode) shoalv1connect.ControlClient {
+func (n *simNode) joiner(via *simNode) rpc.ControlClient {
 	c := peer.Joiner(via.addr(), testRoot.Digest())
 	n.t.Cleanup(c.CloseIdleConnections)
-	return shoalv1connect.NewControlClient(c, "http://"+via.addr())
+	return rpc.NewControlClient(c, "http://"+via.addr())
 }
 
 func (n *simNode) joinRequest() *shoalv1.JoinNodeRequest {
@@ -344,19 +344,19 @@ func alike(t *testing.T, nodes ...*simNode) {
 func createNetwork(n *simNode, name string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	_, err := n.ctl.CreateNetwork(ctx, connect.NewRequest(&shoalv1.CreateNetworkRequest{Name: name}))
+	_, err := n.ctl.CreateNetwork(ctx, &shoalv1.CreateNetworkRequest{Name: name})
 	return err
 }
 
 func networkNames(n *simNode) ([]string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	resp, err := n.ctl.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{}))
+	resp, err := n.ctl.ListNetworks(ctx, &shoalv1.ListNetworksRequest{})
 	if err != nil {
 		return nil, err
 	}
 	var out []string
-	for _, w := range resp.Msg.Networks {
+	for _, w := range resp.Networks {
 		out = append(out, w.Name)
 	}
 	return out, nil
@@ -392,19 +392,19 @@ func TestClusterElectsReplicatesAndForwards(t *testing.T) {
 	}
 	alike(t, nodes...)
 
-	resp, err := worker.ctl.ListNodes(testCtx(t), connect.NewRequest(&shoalv1.ListNodesRequest{}))
+	resp, err := worker.ctl.ListNodes(testCtx(t), &shoalv1.ListNodesRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	numbers, leaders := map[int32]bool{}, 0
-	for _, n := range resp.Msg.Nodes {
+	for _, n := range resp.Nodes {
 		numbers[n.Number] = true
 		if n.Leader {
 			leaders++
 		}
 	}
-	if len(resp.Msg.Nodes) != 4 || len(numbers) != 4 || leaders != 1 {
-		t.Errorf("%d nodes, %d different numbers, %d leaders: want 4, 4, 1", len(resp.Msg.Nodes), len(numbers), leaders)
+	if len(resp.Nodes) != 4 || len(numbers) != 4 || leaders != 1 {
+		t.Errorf("%d nodes, %d different numbers, %d leaders: want 4, 4, 1", len(resp.Nodes), len(numbers), leaders)
 	}
 	if n := leaderAmong(t, nodes); n != nodes[0] {
 		t.Errorf("%s leads: the first one had no reason to stop", n.node.Name)
@@ -650,7 +650,7 @@ func TestVotersFollowRoles(t *testing.T) {
 	l := leaderAmong(t, nodes)
 	gone := without(nodes, l)[0]
 	role := spec.RoleWorker
-	if _, err := l.ctl.UpdateNode(testCtx(t), connect.NewRequest(&shoalv1.UpdateNodeRequest{Ref: gone.node.Name, Role: &role})); err != nil {
+	if _, err := l.ctl.UpdateNode(testCtx(t), &shoalv1.UpdateNodeRequest{Ref: gone.node.Name, Role: &role}); err != nil {
 		t.Fatal(err)
 	}
 	voters := func(want int) {
@@ -665,16 +665,16 @@ func TestVotersFollowRoles(t *testing.T) {
 	}
 	voters(2)
 	other := without(without(nodes, l), gone)[0]
-	if _, err := l.ctl.RemoveNode(testCtx(t), connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: other.node.ID, Force: true})); err != nil {
+	if _, err := l.ctl.RemoveNode(testCtx(t), &shoalv1.RemoveNodeRequest{Ref: other.node.ID, Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	voters(1)
 	// The last one can neither be removed nor made a worker.
-	_, err := l.ctl.RemoveNode(testCtx(t), connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: l.node.Name, Force: true}))
+	_, err := l.ctl.RemoveNode(testCtx(t), &shoalv1.RemoveNodeRequest{Ref: l.node.Name, Force: true})
 	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), "last working manager") {
 		t.Errorf("removal of the last manager: %v", err)
 	}
-	_, err = l.ctl.UpdateNode(testCtx(t), connect.NewRequest(&shoalv1.UpdateNodeRequest{Ref: l.node.Name, Role: &role}))
+	_, err = l.ctl.UpdateNode(testCtx(t), &shoalv1.UpdateNodeRequest{Ref: l.node.Name, Role: &role})
 	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), "last working manager") {
 		t.Errorf("the last manager made a worker: %v", err)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -73,12 +73,12 @@ func TestForwarderWithoutLeader(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 	defer cancel()
-	_, err := n.ctl.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{}))
+	_, err := n.ctl.ListNetworks(ctx, &shoalv1.ListNetworksRequest{})
 	if connect.CodeOf(err) != connect.CodeDeadlineExceeded {
 		t.Errorf("a caller without patience: %v", err)
 	}
 	start := time.Now()
-	_, err = n.ctl.ListNetworks(testCtx(t), connect.NewRequest(&shoalv1.ListNetworksRequest{}))
+	_, err = n.ctl.ListNetworks(testCtx(t), &shoalv1.ListNetworksRequest{})
 	if connect.CodeOf(err) != connect.CodeUnavailable || !strings.Contains(err.Error(), "the cluster has no leader") {
 		t.Errorf("without a leader: %v", err)
 	}
@@ -158,7 +158,7 @@ func TestForwarderOfAnotherCluster(t *testing.T) {
 		n := newAsker(t)
 		n.root, n.sees, n.wait = c.root, []string{m.addr()}, time.Second
 		n.start()
-		_, err := n.ctl.ListNetworks(testCtx(t), connect.NewRequest(&shoalv1.ListNetworksRequest{}))
+		_, err := n.ctl.ListNetworks(testCtx(t), &shoalv1.ListNetworksRequest{})
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("a node of %s cluster asks: %v, want %q", in, err, c.want)
 		}
@@ -195,7 +195,7 @@ func TestCutIsNoRefusal(t *testing.T) {
 		n := newAsker(t)
 		n.sees, n.wait = []string{l.Addr().String()}, time.Second
 		n.start()
-		if _, err := n.ctl.ListNetworks(testCtx(t), connect.NewRequest(&shoalv1.ListNetworksRequest{})); err == nil {
+		if _, err := n.ctl.ListNetworks(testCtx(t), &shoalv1.ListNetworksRequest{}); err == nil {
 			t.Errorf("%s: the call was answered", how)
 		}
 		if r := n.fwd.Refusal(); r != "" {
@@ -212,7 +212,7 @@ func TestCutIsNoRefusal(t *testing.T) {
 	}
 	was := "handshake with 192.0.2.1:2377: bad certificate"
 	m.fwd.refusal.Store(&was)
-	if _, err := m.ctl.ListNetworks(testCtx(t), connect.NewRequest(&shoalv1.ListNetworksRequest{})); err != nil {
+	if _, err := m.ctl.ListNetworks(testCtx(t), &shoalv1.ListNetworksRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	if r := m.fwd.Refusal(); r != "" {
@@ -231,7 +231,7 @@ func TestForwarderOfOlderLeader(t *testing.T) {
 	})
 	n.sees = []string{addr}
 	n.start()
-	_, err := n.ctl.CreateBlob(testCtx(t), connect.NewRequest(&shoalv1.CreateBlobRequest{}))
+	_, err := n.ctl.CreateBlob(testCtx(t), &shoalv1.CreateBlobRequest{})
 	if want := "the leader at " + addr + " runs an older version, which doesn't support CreateBlob: upgrade Shoal there"; connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("%v\nwant %s", err, want)
 	}
@@ -249,7 +249,7 @@ func TestForwarderOfNothingFound(t *testing.T) {
 	})
 	n.sees = []string{addr}
 	n.start()
-	_, err := n.ctl.ListTasks(testCtx(t), connect.NewRequest(&shoalv1.ListTasksRequest{Refs: []string{"c1"}}))
+	_, err := n.ctl.ListTasks(testCtx(t), &shoalv1.ListTasksRequest{Refs: []string{"c1"}})
 	if connect.CodeOf(err) != connect.CodeNotFound || !strings.Contains(err.Error(), "no such task: c1") {
 		t.Errorf("%v", err)
 	}
@@ -265,7 +265,7 @@ func TestForwarderNamesWhatFailed(t *testing.T) {
 	var self string
 	self = fakeManager(t, func() string { return self }, notLeader) // thinks it leads, and does not
 	n.sees = []string{self}
-	_, err := n.ctl.ListNetworks(testCtx(t), connect.NewRequest(&shoalv1.ListNetworksRequest{}))
+	_, err := n.ctl.ListNetworks(testCtx(t), &shoalv1.ListNetworksRequest{})
 	if connect.CodeOf(err) != connect.CodeUnavailable || !strings.Contains(err.Error(), self) {
 		t.Errorf("got %v, want an error that names %s", err, self)
 	}
@@ -336,7 +336,7 @@ func TestForwarderLostWrite(t *testing.T) {
 	n := newAsker(t)
 	n.start()
 	n.sees = []string{self}
-	_, err := n.ctl.RemoveNetwork(testCtx(t), connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: "app"}))
+	_, err := n.ctl.RemoveNetwork(testCtx(t), &shoalv1.RemoveNetworkRequest{Ref: "app"})
 	if connect.CodeOf(err) != connect.CodeUnavailable || !strings.Contains(err.Error(), "may or may not have been made") {
 		t.Errorf("a lost write: %v", err)
 	}
@@ -354,16 +354,16 @@ func TestForwarderLostCreation(t *testing.T) {
 	real := nodes[0].mgr.Handler()
 	creations := map[string]func(*simNode) error{
 		"secret": func(n *simNode) error {
-			_, err := n.ctl.CreateBlob(testCtx(t), connect.NewRequest(&shoalv1.CreateBlobRequest{Blob: &shoalv1.Blob{Kind: string(spec.KindSecret), Name: "key", Data: []byte("x")}}))
+			_, err := n.ctl.CreateBlob(testCtx(t), &shoalv1.CreateBlobRequest{Blob: &shoalv1.Blob{Kind: string(spec.KindSecret), Name: "key", Data: []byte("x")}})
 			return err
 		},
 		"network": func(n *simNode) error { return createNetwork(n, "app") },
 		"service": func(n *simNode) error {
-			_, err := n.ctl.CreateService(testCtx(t), connect.NewRequest(svc("web", 0, "app")))
+			_, err := n.ctl.CreateService(testCtx(t), svc("web", 0, "app"))
 			return err
 		},
 		"task": func(n *simNode) error {
-			_, err := n.ctl.CreateTask(testCtx(t), connect.NewRequest(&shoalv1.CreateTaskRequest{Name: "c1", Node: nodes[0].node.ID, Spec: &shoalv1.TaskSpec{Command: []string{"sleep"}}}))
+			_, err := n.ctl.CreateTask(testCtx(t), &shoalv1.CreateTaskRequest{Name: "c1", Node: nodes[0].node.ID, Spec: &shoalv1.TaskSpec{Command: []string{"sleep"}}})
 			return err
 		},
 	}
@@ -576,7 +576,7 @@ func TestForwarderBigRequest(t *testing.T) {
 	t.Parallel()
 	n := newAsker(t)
 	n.start()
-	_, err := n.ctl.CreateNetwork(testCtx(t), connect.NewRequest(&shoalv1.CreateNetworkRequest{Name: strings.Repeat("x", 5<<20)}))
+	_, err := n.ctl.CreateNetwork(testCtx(t), &shoalv1.CreateNetworkRequest{Name: strings.Repeat("x", 5<<20)})
 	if connect.CodeOf(err) != connect.CodeResourceExhausted {
 		t.Errorf("got %v", err)
 	}
@@ -622,7 +622,7 @@ func TestLockedManagerNamesItsLock(t *testing.T) {
 		Fault: func() error { return LockedError{} }})
 	w := httptest.NewRecorder()
 	local := peer.WithCaller(t.Context(), peer.Caller{Kind: peer.Local})
-	f.ServeHTTP(w, httptest.NewRequestWithContext(local, http.MethodPost, shoalv1connect.ControlListServicesProcedure, nil))
+	f.ServeHTTP(w, httptest.NewRequestWithContext(local, http.MethodPost, rpc.ControlListServicesProcedure, nil))
 	if want := "the cluster has no leader: this manager is locked: unlock it with 'shoal unlock'"; !strings.Contains(w.Body.String(), want) {
 		t.Errorf("the answer is %s, want %q", w.Body, want)
 	}

@@ -10,17 +10,17 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // reportOf is a report of a node of this version.
-func reportOf(n *simNode) *connect.Request[shoalv1.ReportRequest] {
-	return connect.NewRequest(&shoalv1.ReportRequest{Node: n.node.ID, Addr: n.node.Addr.String(), TasksKnown: true,
-		ControlPort: int32(n.node.ControlPort), GossipPort: int32(n.node.GossipPort), Level: state.Level})
+func reportOf(n *simNode) *shoalv1.ReportRequest {
+	return &shoalv1.ReportRequest{Node: n.node.ID, Addr: n.node.Addr.String(), TasksKnown: true,
+		ControlPort: int32(n.node.ControlPort), GossipPort: int32(n.node.GossipPort), Level: state.Level}
 }
 
 // leadAnew starts a large cluster of a manager and two workers, in which no node has reported to the leader yet.
@@ -73,7 +73,7 @@ func TestNewLeaderCallsNodesWithNews(t *testing.T) {
 			replaced, untouched := w.fwd.Replaced(), other.fwd.Replaced()
 			ctx, reported := testCtx(t), make(chan error, 1)
 			go func() {
-				_, err := shoalv1connect.NewControlClient(client(w), "http://shoal").Report(ctx, reportOf(w))
+				_, err := rpc.NewControlClient(client(w), "http://shoal").Report(ctx, reportOf(w))
 				reported <- err
 			}()
 			select {
@@ -139,7 +139,7 @@ func TestCallsWaitOnlyForTheirNodes(t *testing.T) {
 	watch := func(req *shoalv1.WatchRequest) func(context.Context) error {
 		return func(ctx context.Context) error {
 			ctx, cancel := context.WithCancel(ctx)
-			stream, err := n.ctl.Watch(ctx, connect.NewRequest(req))
+			stream, err := n.ctl.Watch(ctx, req)
 			if err == nil {
 				defer stream.Close()
 				stream.Receive()
@@ -151,7 +151,7 @@ func TestCallsWaitOnlyForTheirNodes(t *testing.T) {
 	}
 	services := func(refs ...string) func(context.Context) error {
 		return func(ctx context.Context) error {
-			_, err := n.ctl.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{Refs: refs}))
+			_, err := n.ctl.ListServices(ctx, &shoalv1.ListServicesRequest{Refs: refs})
 			return err
 		}
 	}
@@ -160,7 +160,7 @@ func TestCallsWaitOnlyForTheirNodes(t *testing.T) {
 		"watch the task":    watch(&shoalv1.WatchRequest{Tasks: []string{task}}),
 		"list the service":  services("web"),
 		"list its tasks": func(ctx context.Context) error {
-			_, err := n.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Service: "web"}))
+			_, err := n.ctl.ListTasks(ctx, &shoalv1.ListTasksRequest{Service: "web"})
 			return err
 		},
 	}

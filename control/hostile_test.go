@@ -184,7 +184,7 @@ func TestHostileNumbers(t *testing.T) {
 		}
 		return err
 	})
-	if _, err := n.ctl.ListTasks(testCtx(t), connect.NewRequest(&shoalv1.ListTasksRequest{})); err != nil {
+	if _, err := n.ctl.ListTasks(testCtx(t), &shoalv1.ListTasksRequest{}); err != nil {
 		t.Error(err)
 	}
 }
@@ -212,38 +212,38 @@ func post(c *http.Client, url string, body []byte) (code int, answer string) {
 
 // knows returns a node; nil when the managers have none such, or don't answer.
 func (n *simNode) knows(id string) *shoalv1.NodeInfo {
-	r, err := n.ctl.ListNodes(testCtx(n.t), connect.NewRequest(&shoalv1.ListNodesRequest{}))
+	r, err := n.ctl.ListNodes(testCtx(n.t), &shoalv1.ListNodesRequest{})
 	if err != nil {
 		n.t.Error(err)
 		return nil
 	}
-	i := slices.IndexFunc(r.Msg.Nodes, func(x *shoalv1.NodeInfo) bool { return x.GetId() == id })
+	i := slices.IndexFunc(r.Nodes, func(x *shoalv1.NodeInfo) bool { return x.GetId() == id })
 	if i < 0 {
 		return nil
 	}
-	return r.Msg.Nodes[i]
+	return r.Nodes[i]
 }
 
 // knownWords are names and IDs of what there is.
 func (n *simNode) knownWords(t *testing.T) (out []string) {
 	ctx := testCtx(t)
-	if r, err := n.ctl.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{})); err == nil {
-		for _, x := range r.Msg.Nodes {
+	if r, err := n.ctl.ListNodes(ctx, &shoalv1.ListNodesRequest{}); err == nil {
+		for _, x := range r.Nodes {
 			out = append(out, x.GetId(), x.GetName())
 		}
 	}
-	if r, err := n.ctl.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{})); err == nil {
-		for _, x := range r.Msg.Networks {
+	if r, err := n.ctl.ListNetworks(ctx, &shoalv1.ListNetworksRequest{}); err == nil {
+		for _, x := range r.Networks {
 			out = append(out, x.GetId(), x.GetName())
 		}
 	}
-	if r, err := n.ctl.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{})); err == nil {
-		for _, x := range r.Msg.Services {
+	if r, err := n.ctl.ListServices(ctx, &shoalv1.ListServicesRequest{}); err == nil {
+		for _, x := range r.Services {
 			out = append(out, x.GetId(), x.GetSpec().GetName())
 		}
 	}
-	if r, err := n.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{})); err == nil {
-		for _, x := range r.Msg.Tasks {
+	if r, err := n.ctl.ListTasks(ctx, &shoalv1.ListTasksRequest{}); err == nil {
+		for _, x := range r.Tasks {
 			out = append(out, x.GetId(), x.GetName())
 		}
 	}

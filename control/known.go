@@ -8,10 +8,10 @@ import (
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -23,8 +23,8 @@ type known struct{ self spec.Node }
 // WrapUnary implements connect.Interceptor.
 func (k known) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-		if m, ok := req.Any().(proto.Message); ok && !calls.Of(req.Spec().Procedure).Has(calls.Tolerant) {
-			if at := unknownFields(m.ProtoReflect(), ""); len(at) > 0 {
+		if !calls.Of(req.Spec().Procedure).Has(calls.Tolerant) {
+			if at := unknownFields(rpc.Message(req).ProtoReflect(), ""); len(at) > 0 {
 				return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the leader %s (%s, feature level %d) doesn't support a part of the command (%s): upgrade Shoal on the managers first",
 					k.self.Name, k.self.Build, state.Level, strings.Join(at, ", ")))
 			}

@@ -16,6 +16,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/testkit/slowtest"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -57,7 +58,7 @@ func fill(t *testing.T, n *simNode, from, to int) {
 		data := make([]byte, 1000<<10)
 		_, _ = rand.Read(data)
 		eventually(t, fmt.Sprintf("config %d", i), func() error {
-			_, err := n.ctl.CreateBlob(testCtx(t), connect.NewRequest(&shoalv1.CreateBlobRequest{Blob: &shoalv1.Blob{Kind: string(spec.KindConfig), Name: fmt.Sprintf("config%d", i), Data: data}}))
+			_, err := n.ctl.CreateBlob(testCtx(t), &shoalv1.CreateBlobRequest{Blob: &shoalv1.Blob{Kind: string(spec.KindConfig), Name: fmt.Sprintf("config%d", i), Data: data}})
 			if connect.CodeOf(err) == connect.CodeAlreadyExists { // by the try before, of which nobody knew
 				return nil
 			}
@@ -98,10 +99,9 @@ func TestLearner(t *testing.T) {
 	t.Parallel()
 	a := firstManager(t)
 	fill(t, a, 0, 3)
-	list := connect.NewRequest(&shoalv1.ListBlobsRequest{Kind: string(spec.KindConfig)})
-	list.Header().Set(WithoutDataHeader, "1")
-	if got, err := a.ctl.ListBlobs(testCtx(t), list); err != nil || len(got.Msg.Blobs) != 3 || proto.Size(got.Msg) > 1000 {
-		t.Errorf("a list without data: %d bytes, %v", proto.Size(got.Msg), err)
+	list := &shoalv1.ListBlobsRequest{Kind: string(spec.KindConfig)}
+	if got, err := a.ctl.ListBlobs(rpc.WithHeader(testCtx(t), WithoutDataHeader, "1"), list); err != nil || len(got.Blobs) != 3 || proto.Size(got) > 1000 {
+		t.Errorf("a list without data: %d bytes, %v", proto.Size(got), err)
 	}
 	b := currentNode(t, "node2")
 	b.link = newSlowLink(t, 10*mbit, 20*time.Millisecond)
@@ -113,15 +113,15 @@ func TestLearner(t *testing.T) {
 		}
 		return nil
 	})
-	_, err := a.ctl.RemoveNode(testCtx(t), connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: a.node.Name, Force: true}))
+	_, err := a.ctl.RemoveNode(testCtx(t), &shoalv1.RemoveNodeRequest{Ref: a.node.Name, Force: true})
 	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), "node2 takes over once it has the managers' log") {
 		t.Errorf("the only manager with a vote is removed: %v", err)
 	}
-	resp, err := a.ctl.ListNodes(testCtx(t), connect.NewRequest(&shoalv1.ListNodesRequest{Refs: []string{"node2"}}))
+	resp, err := a.ctl.ListNodes(testCtx(t), &shoalv1.ListNodesRequest{Refs: []string{"node2"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := resp.Msg.Nodes[0]; n.Voter || !strings.Contains(n.Message, "receiving the managers' log: entry ") {
+	if n := resp.Nodes[0]; n.Voter || !strings.Contains(n.Message, "receiving the managers' log: entry ") {
 		t.Errorf("node ls says of it: voter %t, %q", n.Voter, n.Message)
 	}
 	for i := range 3 {
@@ -156,9 +156,9 @@ func TestLearnerGetsSnapshot(t *testing.T) {
 	b.start()
 	join(t, a, b)
 	eventually(t, "node ls tells of the snapshot", func() error {
-		resp, err := a.ctl.ListNodes(testCtx(t), connect.NewRequest(&shoalv1.ListNodesRequest{Refs: []string{"node2"}}))
-		if err == nil && !strings.Contains(resp.Msg.Nodes[0].Message, "receiving the managers' state: ") {
-			err = fmt.Errorf("it says %q", resp.Msg.Nodes[0].Message)
+		resp, err := a.ctl.ListNodes(testCtx(t), &shoalv1.ListNodesRequest{Refs: []string{"node2"}})
+		if err == nil && !strings.Contains(resp.Nodes[0].Message, "receiving the managers' state: ") {
+			err = fmt.Errorf("it says %q", resp.Nodes[0].Message)
 		}
 		return err
 	})

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/spec"
@@ -32,26 +30,26 @@ func TestLeaseOverChangeOfLeader(t *testing.T) {
 	}
 	eventually(t, "a lease", func() error {
 		report := &shoalv1.ReportRequest{Node: worker.node.ID}
-		_, err := old.as(worker.node.ID, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(report))
+		_, err := old.as(worker.node.ID, spec.RoleWorker).Report(testCtx(t), report)
 		if len(leases(old)) == 0 {
 			return errors.Join(errors.New("none"), err)
 		}
 		return nil
 	})
 	lease := leases(old)[0]
-	renew := func(n *simNode) (*connect.Response[shoalv1.RenewLeasesResponse], error) {
+	renew := func(n *simNode) (*shoalv1.RenewLeasesResponse, error) {
 		req := &shoalv1.RenewLeasesRequest{Node: worker.node.ID, Running: []string{lease.Task}}
-		return n.as(worker.node.ID, spec.RoleWorker).RenewLeases(testCtx(t), connect.NewRequest(req))
+		return n.as(worker.node.ID, spec.RoleWorker).RenewLeases(testCtx(t), req)
 	}
 	time.Sleep(time.Second) // the lease must count from its renewal
 	asked := time.Now()
-	if resp, err := renew(old); err != nil || !slices.Equal(resp.Msg.GetGranted(), []string{lease.Task}) {
+	if resp, err := renew(old); err != nil || !slices.Equal(resp.GetGranted(), []string{lease.Task}) {
 		t.Fatalf("renewal: %v, %v", resp, err)
 	}
 	old.stop()
 	now := leaderAmong(t, without(nodes, old))
 	remove := &shoalv1.RemoveNodeRequest{Ref: "worker", Force: true}
-	if _, err := now.ctl.RemoveNode(testCtx(t), connect.NewRequest(remove)); err != nil {
+	if _, err := now.ctl.RemoveNode(testCtx(t), remove); err != nil {
 		t.Fatal(err)
 	}
 	within(t, time.Minute, "the end of the lease", func() error {
@@ -66,8 +64,8 @@ func TestLeaseOverChangeOfLeader(t *testing.T) {
 
 	// A leader without its majority renews nothing, also before it has noticed.
 	without(without(nodes, old), now)[0].stop()
-	if granted, err := now.mgr.service.RenewLeases(t.Context(), connect.NewRequest(&shoalv1.RenewLeasesRequest{
-		Node: worker.node.ID, Running: []string{lease.Task}})); err == nil {
+	if granted, err := now.mgr.service.RenewLeases(t.Context(), &shoalv1.RenewLeasesRequest{
+		Node: worker.node.ID, Running: []string{lease.Task}}); err == nil {
 		t.Errorf("a leader without a majority answers, and grants %v", granted)
 	}
 }

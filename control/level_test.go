@@ -25,8 +25,8 @@ func (n *simNode) level() int {
 // says reports of a node that its build has a level.
 func says(t *testing.T, to, n *simNode, level int32) {
 	t.Helper()
-	_, err := to.as(n.node.ID, n.node.Role).Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: n.node.ID, ManagerReady: true,
-		Addr: n.node.Addr.String(), ControlPort: int32(n.node.ControlPort), GossipPort: int32(n.node.GossipPort), Level: level, Build: fmt.Sprintf("v%d", level)}))
+	_, err := to.as(n.node.ID, n.node.Role).Report(testCtx(t), &shoalv1.ReportRequest{Node: n.node.ID, ManagerReady: true,
+		Addr: n.node.Addr.String(), ControlPort: int32(n.node.ControlPort), GossipPort: int32(n.node.GossipPort), Level: level, Build: fmt.Sprintf("v%d", level)})
 	if err != nil {
 		t.Fatalf("report of %s: %v", n.node.Name, err)
 	}
@@ -105,11 +105,11 @@ func TestFeatureLevel(t *testing.T) {
 		says(t, l, n, state.Level)
 	}
 	alike(t, all...)
-	resp, err := l.ctl.ListNodes(testCtx(t), connect.NewRequest(&shoalv1.ListNodesRequest{}))
+	resp, err := l.ctl.ListNodes(testCtx(t), &shoalv1.ListNodesRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range resp.Msg.Nodes {
+	for _, n := range resp.Nodes {
 		if !n.Voter {
 			t.Errorf("%s is not said to vote", n.Name)
 		}
@@ -124,7 +124,7 @@ func TestFeatureLevel(t *testing.T) {
 	for _, role := range []string{spec.RoleManager, spec.RoleWorker} {
 		old := newNode(t, "old-"+role, role)
 		old.start()
-		_, err := old.joiner(l).JoinNode(testCtx(t), connect.NewRequest(old.joinRequest()))
+		_, err := old.joiner(l).JoinNode(testCtx(t), old.joinRequest())
 		if err == nil || connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), fmt.Sprintf("node old-%s can't join: the cluster is at feature level %d, and its shoal has level 0: install a shoal of level %d or newer on it", role, state.Level, state.Level)) {
 			t.Errorf("an old %s joins: %v", role, err)
 		}
@@ -157,11 +157,11 @@ func TestFirstLevel(t *testing.T) {
 	w.start()
 	req := w.joinRequest()
 	req.Node.Level, req.Node.Build = 1<<30, strings.Repeat("x", 1000)
-	resp, err := w.joiner(a).JoinNode(testCtx(t), connect.NewRequest(req))
+	resp, err := w.joiner(a).JoinNode(testCtx(t), req)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := resp.Msg.Node; n.Level != nodes.MaxLevel || len(n.Build) != nodes.MaxBuild {
+	if n := resp.Node; n.Level != nodes.MaxLevel || len(n.Build) != nodes.MaxBuild {
 		t.Errorf("what a node says of its build is not bounded: %d, %d bytes", n.Level, len(n.Build))
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	usersleader "github.com/shoalnet/shoal/internal/feature/users/onleader"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -416,7 +416,7 @@ func (m *Manager) confirm(term uint64) bool {
 // Handler serves the Control service. On a manager that does not lead every call
 // fails with CodeUnavailable.
 func (m *Manager) Handler() http.Handler {
-	_, h := shoalv1connect.NewControlHandler(m.service, peer.CompressLarge(), connect.WithReadMaxBytes(state.MaxCommand),
+	_, h := rpc.NewControlHandler(m.service, peer.CompressLarge(), connect.WithReadMaxBytes(state.MaxCommand),
 		connect.WithInterceptors(m.service.Interceptor(), peer.Owner{}, known{m.cfg.Node}))
 	return h
 }

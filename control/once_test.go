@@ -7,12 +7,11 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -20,17 +19,13 @@ import (
 // A try sends a request with an ID.
 type try func(n *simNode, id string) (proto.Message, error)
 
-func tryOf[Q, A any](
-	call func(shoalv1connect.ControlClient, context.Context, *connect.Request[Q]) (*connect.Response[A], error), msg *Q,
-) try {
+func tryOf[Q, A any](call func(rpc.ControlClient, context.Context, *Q) (*A, error), msg *Q) try {
 	return func(n *simNode, id string) (proto.Message, error) {
-		req := connect.NewRequest(msg)
-		req.Header().Set(peer.OnceHeader, id)
-		resp, err := call(n.ctl, testCtx(n.t), req)
+		resp, err := call(n.ctl, rpc.WithHeader(testCtx(n.t), peer.OnceHeader, id), msg)
 		if err != nil {
 			return nil, err
 		}
-		return resp.Any().(proto.Message), nil
+		return any(resp).(proto.Message), nil
 	}
 }
 
@@ -50,7 +45,7 @@ func currentCluster(t *testing.T) []*simNode {
 // TestRepetitionGetsFirstAnswer: a day's changes are all sent again, to another leader that has started from a snapshot.
 func TestRepetitionGetsFirstAnswer(t *testing.T) {
 	t.Parallel()
-	type api = shoalv1connect.ControlClient
+	type api = rpc.ControlClient
 	nodes := currentCluster(t)
 	worker := currentNode(t, "worker")
 	worker.node.Role = spec.RoleWorker
@@ -143,8 +138,8 @@ func TestOlderClientLosesLeader(t *testing.T) {
 	n.mgr.fsm.st, _ = state.Restore(m.snapshot())
 	n.mgr.fsm.mu.Unlock()
 	req := &shoalv1.UpdateNodeRequest{Ref: "node1", SetLabels: map[string]string{"by": "me"}}
-	resp, err := n.ctl.UpdateNode(testCtx(t), connect.NewRequest(req))
-	if err != nil || resp.Msg.GetNode().GetLabels()["by"] != "me" {
+	resp, err := n.ctl.UpdateNode(testCtx(t), req)
+	if err != nil || resp.GetNode().GetLabels()["by"] != "me" {
 		t.Fatalf("got %v, %v", resp, err)
 	}
 	m.mgr.fsm.read(func(s *state.State) {

@@ -25,17 +25,17 @@ func TestRepeatedCreationRevivesNothing(t *testing.T) {
 		"network": {func(n *simNode) error { return createNetwork(n, "app") },
 			state.Command{RemoveNetwork: &state.RemoveNetwork{Ref: "app"}}},
 		"service": {func(n *simNode) error {
-			_, err := n.ctl.CreateService(testCtx(t), connect.NewRequest(svc("web", 0, "default")))
+			_, err := n.ctl.CreateService(testCtx(t), svc("web", 0, "default"))
 			return err
 		}, state.Command{RemoveService: &state.RemoveService{Ref: "web"}}},
 		"secret": {func(n *simNode) error {
 			b := &shoalv1.Blob{Kind: string(spec.KindSecret), Name: "key", Data: []byte("x")}
-			_, err := n.ctl.CreateBlob(testCtx(t), connect.NewRequest(&shoalv1.CreateBlobRequest{Blob: b}))
+			_, err := n.ctl.CreateBlob(testCtx(t), &shoalv1.CreateBlobRequest{Blob: b})
 			return err
 		}, state.Command{RemoveBlob: &state.RemoveBlob{Kind: spec.KindSecret, Ref: "key"}}},
 		"task": {func(n *simNode) error {
-			_, err := n.ctl.CreateTask(testCtx(t), connect.NewRequest(&shoalv1.CreateTaskRequest{
-				Name: "c1", Node: m.node.ID, Later: true, Spec: &shoalv1.TaskSpec{Command: []string{"sleep"}}}))
+			_, err := n.ctl.CreateTask(testCtx(t), &shoalv1.CreateTaskRequest{
+				Name: "c1", Node: m.node.ID, Later: true, Spec: &shoalv1.TaskSpec{Command: []string{"sleep"}}})
 			return err
 		}, state.Command{StopTask: &state.StopTask{Ref: "c1", Remove: true}}},
 	} {
@@ -70,11 +70,11 @@ func TestCreationWithUsedID(t *testing.T) {
 	m := firstManager(t)
 	create := &shoalv1.CreateNetworkRequest{Id: spec.NewID(), Name: "app"}
 	for range 2 {
-		if _, err := m.ctl.CreateNetwork(testCtx(t), connect.NewRequest(create)); err != nil {
+		if _, err := m.ctl.CreateNetwork(testCtx(t), create); err != nil {
 			t.Fatal(err)
 		}
 		remove := &shoalv1.RemoveNetworkRequest{Ref: "app"}
-		if _, err := m.ctl.RemoveNetwork(testCtx(t), connect.NewRequest(remove)); err != nil {
+		if _, err := m.ctl.RemoveNetwork(testCtx(t), remove); err != nil {
 			t.Fatal(err)
 		}
 	}

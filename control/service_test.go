@@ -15,6 +15,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/testkit/porttest"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -29,29 +30,29 @@ func svc(name string, replicas int, networks ...string) *shoalv1.CreateServiceRe
 
 func (n *simNode) createService(req *shoalv1.CreateServiceRequest) *shoalv1.Service {
 	n.t.Helper()
-	resp, err := n.ctl.CreateService(testCtx(n.t), connect.NewRequest(req))
+	resp, err := n.ctl.CreateService(testCtx(n.t), req)
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	return resp.Msg.Service
+	return resp.Service
 }
 
 // report tells the managers that all of a node's tasks are in a state.
 func (n *simNode) report(node string, change func(t *shoalv1.Task) *shoalv1.TaskStatus) {
 	n.t.Helper()
 	ctx := testCtx(n.t)
-	resp, err := n.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Node: node, All: true}))
+	resp, err := n.ctl.ListTasks(ctx, &shoalv1.ListTasksRequest{Node: node, All: true})
 	if err != nil {
 		n.t.Fatal(err)
 	}
 	req := &shoalv1.ReportRequest{Node: node, Tasks: map[string]*shoalv1.TaskStatus{}}
-	for _, t := range resp.Msg.Tasks {
+	for _, t := range resp.Tasks {
 		if st := change(t); st != nil {
 			st.AtMs = time.Now().UnixMilli()
 			req.Tasks[t.Id] = st
 		}
 	}
-	if _, err := n.as(node, spec.RoleWorker).Report(ctx, connect.NewRequest(req)); err != nil {
+	if _, err := n.as(node, spec.RoleWorker).Report(ctx, req); err != nil {
 		n.t.Fatal(err)
 	}
 }
@@ -76,12 +77,12 @@ func (n *simNode) released() {
 func (n *simNode) awaitTasks(want int, service string) {
 	n.t.Helper()
 	eventually(n.t, fmt.Sprintf("%d tasks", want), func() error {
-		resp, err := n.ctl.ListTasks(testCtx(n.t), connect.NewRequest(&shoalv1.ListTasksRequest{Node: n.node.ID, Service: service}))
+		resp, err := n.ctl.ListTasks(testCtx(n.t), &shoalv1.ListTasksRequest{Node: n.node.ID, Service: service})
 		if err != nil {
 			return err
 		}
-		if len(resp.Msg.Tasks) != want {
-			return fmt.Errorf("%d tasks", len(resp.Msg.Tasks))
+		if len(resp.Tasks) != want {
+			return fmt.Errorf("%d tasks", len(resp.Tasks))
 		}
 		return nil
 	})
@@ -106,13 +107,13 @@ func TestBadInput(t *testing.T) {
 	gone := porttest.Free(t)
 	ctx := testCtx(t)
 	newNet := func(r *shoalv1.CreateNetworkRequest) func() error {
-		return func() error { _, err := n.ctl.CreateNetwork(ctx, connect.NewRequest(r)); return err }
+		return func() error { _, err := n.ctl.CreateNetwork(ctx, r); return err }
 	}
 	newSvc := func(change func(*shoalv1.ServiceSpec)) func() error {
 		return func() error {
 			r := svc("new", 1, "app")
 			change(r.Spec)
-			_, err := n.ctl.CreateService(ctx, connect.NewRequest(r))
+			_, err := n.ctl.CreateService(ctx, r)
 			return err
 		}
 	}
@@ -121,7 +122,7 @@ func TestBadInput(t *testing.T) {
 			if r.Spec == nil {
 				r.Spec = &shoalv1.TaskSpec{Command: []string{"x"}}
 			}
-			_, err := n.ctl.CreateTask(ctx, connect.NewRequest(r))
+			_, err := n.ctl.CreateTask(ctx, r)
 			return err
 		}
 	}
@@ -130,13 +131,13 @@ func TestBadInput(t *testing.T) {
 			r := other.joinRequest()
 			change(r.Node)
 			r.Cluster = cluster
-			_, err := other.joiner(n).JoinNode(ctx, connect.NewRequest(r))
+			_, err := other.joiner(n).JoinNode(ctx, r)
 			return err
 		}
 	}
 	str := func(s string) *string { return &s }
 	updNode := func(r *shoalv1.UpdateNodeRequest) func() error {
-		return func() error { _, err := n.ctl.UpdateNode(ctx, connect.NewRequest(r)); return err }
+		return func() error { _, err := n.ctl.UpdateNode(ctx, r); return err }
 	}
 	const (
 		invalid = connect.CodeInvalidArgument
@@ -164,35 +165,35 @@ func TestBadInput(t *testing.T) {
 		"option":               {newNet(&shoalv1.CreateNetworkRequest{Name: "x", Options: map[string]string{"colour": "red"}}), invalid, "colour"},
 		"bridge without node":  {newNet(&shoalv1.CreateNetworkRequest{Name: "x", Driver: "bridge"}), invalid, "node"},
 		"no such network": {func() error {
-			_, err := n.ctl.RemoveNetwork(ctx, connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: "no-such"}))
+			_, err := n.ctl.RemoveNetwork(ctx, &shoalv1.RemoveNetworkRequest{Ref: "no-such"})
 			return err
 		}, absent, "no such network: no-such"},
 		"list no such network": {func() error {
-			_, err := n.ctl.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{Refs: []string{"no-such"}}))
+			_, err := n.ctl.ListNetworks(ctx, &shoalv1.ListNetworksRequest{Refs: []string{"no-such"}})
 			return err
 		}, absent, "no such network: no-such"},
 		"network in use": {func() error {
-			_, err := n.ctl.RemoveNetwork(ctx, connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: "app"}))
+			_, err := n.ctl.RemoveNetwork(ctx, &shoalv1.RemoveNetworkRequest{Ref: "app"})
 			return err
 		}, precond, "service web"},
 		"default network": {func() error {
-			_, err := n.ctl.RemoveNetwork(ctx, connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: "default"}))
+			_, err := n.ctl.RemoveNetwork(ctx, &shoalv1.RemoveNetworkRequest{Ref: "default"})
 			return err
 		}, invalid, "default"},
 		"connect nothing": {func() error {
-			_, err := n.ctl.ConnectNetwork(ctx, connect.NewRequest(&shoalv1.ConnectNetworkRequest{Network: "app", Target: "no-such"}))
+			_, err := n.ctl.ConnectNetwork(ctx, &shoalv1.ConnectNetworkRequest{Network: "app", Target: "no-such"})
 			return err
 		}, absent, "no-such"},
 		"connect address": {func() error {
-			_, err := n.ctl.ConnectNetwork(ctx, connect.NewRequest(&shoalv1.ConnectNetworkRequest{Network: "app", Target: "web", Addrs: []string{"a"}}))
+			_, err := n.ctl.ConnectNetwork(ctx, &shoalv1.ConnectNetworkRequest{Network: "app", Target: "web", Addrs: []string{"a"}})
 			return err
 		}, invalid, `"a"`},
 		"disconnect nothing": {func() error {
-			_, err := n.ctl.DisconnectNetwork(ctx, connect.NewRequest(&shoalv1.DisconnectNetworkRequest{Network: "app", Target: "no-such"}))
+			_, err := n.ctl.DisconnectNetwork(ctx, &shoalv1.DisconnectNetworkRequest{Network: "app", Target: "no-such"})
 			return err
 		}, absent, "no-such"},
 		"service without spec": {func() error {
-			_, err := n.ctl.CreateService(ctx, connect.NewRequest(&shoalv1.CreateServiceRequest{}))
+			_, err := n.ctl.CreateService(ctx, &shoalv1.CreateServiceRequest{})
 			return err
 		}, invalid, "name is empty"},
 		"service exists":          {newSvc(func(s *shoalv1.ServiceSpec) { s.Name = "web" }), exists, "web"},
@@ -209,30 +210,30 @@ func TestBadInput(t *testing.T) {
 		}), invalid, "icmp"},
 		"restart delay": {newSvc(func(s *shoalv1.ServiceSpec) { s.RestartDelayMs = -1 }), invalid, "negative"},
 		"update nothing": {func() error {
-			_, err := n.ctl.UpdateService(ctx, connect.NewRequest(&shoalv1.UpdateServiceRequest{Ref: "web"}))
+			_, err := n.ctl.UpdateService(ctx, &shoalv1.UpdateServiceRequest{Ref: "web"})
 			return err
 		}, invalid, "neither"},
 		"update no such service": {func() error {
 			r := int32(1)
-			_, err := n.ctl.UpdateService(ctx, connect.NewRequest(&shoalv1.UpdateServiceRequest{Ref: "no-such", Replicas: &r}))
+			_, err := n.ctl.UpdateService(ctx, &shoalv1.UpdateServiceRequest{Ref: "no-such", Replicas: &r})
 			return err
 		}, absent, "no-such"},
 		"update of an old version": {func() error {
 			r := int32(1)
-			_, err := n.ctl.UpdateService(ctx, connect.NewRequest(&shoalv1.UpdateServiceRequest{Ref: "web", Replicas: &r, Version: 1}))
+			_, err := n.ctl.UpdateService(ctx, &shoalv1.UpdateServiceRequest{Ref: "web", Replicas: &r, Version: 1})
 			return err
 		}, connect.CodeAborted, "web"},
 		"update replicas": {func() error {
 			r := int32(-1)
-			_, err := n.ctl.UpdateService(ctx, connect.NewRequest(&shoalv1.UpdateServiceRequest{Ref: "web", Replicas: &r}))
+			_, err := n.ctl.UpdateService(ctx, &shoalv1.UpdateServiceRequest{Ref: "web", Replicas: &r})
 			return err
 		}, invalid, "-1"},
 		"remove no such service": {func() error {
-			_, err := n.ctl.RemoveService(ctx, connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: "no-such"}))
+			_, err := n.ctl.RemoveService(ctx, &shoalv1.RemoveServiceRequest{Ref: "no-such"})
 			return err
 		}, absent, "no such service: no-such"},
 		"list no such service": {func() error {
-			_, err := n.ctl.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{Refs: []string{"no-such"}}))
+			_, err := n.ctl.ListServices(ctx, &shoalv1.ListServicesRequest{Refs: []string{"no-such"}})
 			return err
 		}, absent, "no such service: no-such"},
 		"task without command": {newTask(&shoalv1.CreateTaskRequest{Spec: &shoalv1.TaskSpec{}}), invalid, "no command"},
@@ -243,15 +244,15 @@ func TestBadInput(t *testing.T) {
 		"task's DNS":           {newTask(&shoalv1.CreateTaskRequest{Spec: &shoalv1.TaskSpec{Command: []string{"x"}, Dns: []string{"d"}}}), invalid, `"d"`},
 		"task's port":          {newTask(&shoalv1.CreateTaskRequest{Ports: []*shoalv1.Port{{Target: 80, Published: 65536}}}), invalid, "65536"},
 		"stop no such task": {func() error {
-			_, err := n.ctl.StopTask(ctx, connect.NewRequest(&shoalv1.StopTaskRequest{Ref: "no-such"}))
+			_, err := n.ctl.StopTask(ctx, &shoalv1.StopTaskRequest{Ref: "no-such"})
 			return err
 		}, absent, "no such task: no-such"},
 		"list tasks of no service": {func() error {
-			_, err := n.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Service: "no-such"}))
+			_, err := n.ctl.ListTasks(ctx, &shoalv1.ListTasksRequest{Service: "no-such"})
 			return err
 		}, absent, "no such service: no-such"},
 		"list tasks of no node": {func() error {
-			_, err := n.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Node: "no-such"}))
+			_, err := n.ctl.ListTasks(ctx, &shoalv1.ListTasksRequest{Node: "no-such"})
 			return err
 		}, absent, "no such node: no-such"},
 		"update no such node":        {updNode(&shoalv1.UpdateNodeRequest{Ref: "no-such", Availability: str("drain")}), absent, "no such node: no-such"},
@@ -260,7 +261,7 @@ func TestBadInput(t *testing.T) {
 		"availability":               {updNode(&shoalv1.UpdateNodeRequest{Ref: "node1", Availability: str("off")}), invalid, "off"},
 		"label":                      {updNode(&shoalv1.UpdateNodeRequest{Ref: "node1", SetLabels: map[string]string{"a=b": "c"}}), invalid, "a=b"},
 		"remove no such node": {func() error {
-			_, err := n.ctl.RemoveNode(ctx, connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: "no-such"}))
+			_, err := n.ctl.RemoveNode(ctx, &shoalv1.RemoveNodeRequest{Ref: "no-such"})
 			return err
 		}, absent, "no such node: no-such"},
 		"join without address":    {joins(func(i *shoalv1.NodeInfo) { i.Addr = "" }, ""), invalid, "address"},
@@ -275,23 +276,23 @@ func TestBadInput(t *testing.T) {
 		"join of another cluster": {joins(func(*shoalv1.NodeInfo) {}, "another"), precond, "another"},
 		"join out of reach":       {joins(func(i *shoalv1.NodeInfo) { i.ControlPort = int32(gone) }, ""), precond, "--advertise-addr"},
 		"report of a stranger": {func() error {
-			_, err := n.as("no-such", spec.RoleWorker).Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: "no-such"}))
+			_, err := n.as("no-such", spec.RoleWorker).Report(ctx, &shoalv1.ReportRequest{Node: "no-such"})
 			return err
 		}, absent, "no such node: no-such"},
 		"report of a bad address": {func() error {
-			_, err := n.ctl.Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: n.node.ID, Addr: "x"}))
+			_, err := n.ctl.Report(ctx, &shoalv1.ReportRequest{Node: n.node.ID, Addr: "x"})
 			return err
 		}, invalid, `"x"`},
 		"report of no port": {func() error {
-			_, err := n.ctl.Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: n.node.ID, Addr: "127.0.0.1"}))
+			_, err := n.ctl.Report(ctx, &shoalv1.ReportRequest{Node: n.node.ID, Addr: "127.0.0.1"})
 			return err
 		}, invalid, "1 to 65535"},
 		"report of a bad state": {func() error {
-			_, err := n.ctl.Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: n.node.ID, Tasks: map[string]*shoalv1.TaskStatus{"x": {State: "bored"}}}))
+			_, err := n.ctl.Report(ctx, &shoalv1.ReportRequest{Node: n.node.ID, Tasks: map[string]*shoalv1.TaskStatus{"x": {State: "bored"}}})
 			return err
 		}, invalid, "bored"},
 		"assignments of a stranger": {func() error {
-			s, err := n.as("no-such", spec.RoleWorker).Assignments(ctx, connect.NewRequest(&shoalv1.AssignmentsRequest{Node: "no-such"}))
+			s, err := n.as("no-such", spec.RoleWorker).Assignments(ctx, &shoalv1.AssignmentsRequest{Node: "no-such"})
 			if err != nil {
 				return err
 			}
@@ -327,14 +328,14 @@ func TestServiceNameComesFree(t *testing.T) {
 	first := n.createService(svc("web", 1))
 	n.running(1)
 	ctx := testCtx(t)
-	if _, err := n.ctl.RemoveService(ctx, connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: "web"})); err != nil {
+	if _, err := n.ctl.RemoveService(ctx, &shoalv1.RemoveServiceRequest{Ref: "web"}); err != nil {
 		t.Fatal(err)
 	}
 	// One with less patience gets to know why.
 	short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	before := n.index()
-	if _, err := n.ctl.CreateService(short, connect.NewRequest(svc("web", 1))); err == nil {
+	if _, err := n.ctl.CreateService(short, svc("web", 1)); err == nil {
 		t.Error("the name is taken while its last owner's task runs")
 	}
 	if k := n.index() - before; k > 10 {
@@ -342,8 +343,8 @@ func TestServiceNameComesFree(t *testing.T) {
 	}
 	second := make(chan error, 1)
 	go func() {
-		resp, err := n.ctl.CreateService(ctx, connect.NewRequest(svc("web", 1)))
-		if err == nil && resp.Msg.Service.Id == first.Id {
+		resp, err := n.ctl.CreateService(ctx, svc("web", 1))
+		if err == nil && resp.Service.Id == first.Id {
 			err = errors.New("it is the old one")
 		}
 		second <- err
@@ -368,12 +369,12 @@ func TestRemoveNetworkWaitsForEnding(t *testing.T) {
 	n.createService(svc("web", 2, "app"))
 	n.running(2)
 	ctx := testCtx(t)
-	if _, err := n.ctl.RemoveService(ctx, connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: "web"})); err != nil {
+	if _, err := n.ctl.RemoveService(ctx, &shoalv1.RemoveServiceRequest{Ref: "web"}); err != nil {
 		t.Fatal(err)
 	}
 	done := make(chan error, 1)
 	go func() {
-		_, err := n.ctl.RemoveNetwork(ctx, connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: "app"}))
+		_, err := n.ctl.RemoveNetwork(ctx, &shoalv1.RemoveNetworkRequest{Ref: "app"})
 		done <- err
 	}()
 	select {
@@ -394,13 +395,13 @@ func TestProposeWhenFreeIsBounded(t *testing.T) {
 	n := newCluster(t, 1)[0]
 	n.createService(svc("web", 1))
 	n.running(1)
-	if _, err := n.ctl.RemoveService(testCtx(t), connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: "web"})); err != nil {
+	if _, err := n.ctl.RemoveService(testCtx(t), &shoalv1.RemoveServiceRequest{Ref: "web"}); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	start := time.Now()
-	_, err := n.mgr.service.CreateService(ctx, connect.NewRequest(svc("web", 1)))
+	_, err := n.mgr.service.CreateService(ctx, svc("web", 1))
 	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), "web is being removed") {
 		t.Errorf("got %v", err)
 	}
@@ -428,7 +429,7 @@ func TestAssignmentStream(t *testing.T) {
 	n.createService(on(svc("neighbour", 1, "mine"), "node1")) // on a network of the worker's: it needs the VIP
 	ctx, cancel := context.WithCancel(testCtx(t))
 	defer cancel()
-	stream, err := w.ctl.Assignments(ctx, connect.NewRequest(&shoalv1.AssignmentsRequest{Node: w.node.ID}))
+	stream, err := w.ctl.Assignments(ctx, &shoalv1.AssignmentsRequest{Node: w.node.ID})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -492,7 +493,7 @@ func TestAssignmentStream(t *testing.T) {
 		alive++
 	}
 	// A second stream begins with the whole.
-	again, err := w.ctl.Assignments(ctx, connect.NewRequest(&shoalv1.AssignmentsRequest{Node: w.node.ID}))
+	again, err := w.ctl.Assignments(ctx, &shoalv1.AssignmentsRequest{Node: w.node.ID})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -501,7 +502,7 @@ func TestAssignmentStream(t *testing.T) {
 		t.Errorf("a new stream begins with %v, %v", again.Msg(), again.Err())
 	}
 	// Who can take it is told the whole first, then only what changed.
-	deltas, err := w.ctl.Assignments(ctx, connect.NewRequest(&shoalv1.AssignmentsRequest{Node: w.node.ID, Deltas: true}))
+	deltas, err := w.ctl.Assignments(ctx, &shoalv1.AssignmentsRequest{Node: w.node.ID, Deltas: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -517,7 +518,7 @@ func TestAssignmentStream(t *testing.T) {
 		t.Errorf("of one more service: %v, %v; want it alone, since %d", m, deltas.Err(), index)
 	}
 	index = deltas.Msg().Index
-	if _, err := n.ctl.RemoveService(ctx, connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: "other"})); err != nil {
+	if _, err := n.ctl.RemoveService(ctx, &shoalv1.RemoveServiceRequest{Ref: "other"}); err != nil {
 		t.Fatal(err)
 	}
 	for deltas.Receive() && deltas.Msg().Unchanged {
@@ -525,7 +526,7 @@ func TestAssignmentStream(t *testing.T) {
 	if m := deltas.Msg(); deltas.Err() != nil || text(m) != "tasks [] networks [mine] services [] nodes []" || m.Since != index || !slices.Contains(m.Gone, id) {
 		t.Errorf("of a removed service: %v, %v; want it gone, since %d", m, deltas.Err(), index)
 	}
-	if _, err := n.ctl.RemoveNode(ctx, connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: "worker", Force: true})); err != nil {
+	if _, err := n.ctl.RemoveNode(ctx, &shoalv1.RemoveNodeRequest{Ref: "worker", Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	for stream.Receive() {
@@ -542,12 +543,12 @@ func TestStreamsEndWithTheTerm(t *testing.T) {
 	l := leaderAmong(t, nodes)
 	f := without(nodes, l)[0]
 	ctx := testCtx(t)
-	as, err := f.ctl.Assignments(ctx, connect.NewRequest(&shoalv1.AssignmentsRequest{Node: f.node.ID}))
+	as, err := f.ctl.Assignments(ctx, &shoalv1.AssignmentsRequest{Node: f.node.ID})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer as.Close()
-	ev, err := f.ctl.Events(ctx, connect.NewRequest(&shoalv1.EventsRequest{}))
+	ev, err := f.ctl.Events(ctx, &shoalv1.EventsRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -565,7 +566,7 @@ func TestStreamsEndWithTheTerm(t *testing.T) {
 	if a, e := connect.CodeOf(as.Err()), connect.CodeOf(ev.Err()); a != connect.CodeUnavailable || e != connect.CodeUnavailable {
 		t.Errorf("streams of an old leader end with %v and %v", as.Err(), ev.Err())
 	}
-	as2, err := f.ctl.Assignments(ctx, connect.NewRequest(&shoalv1.AssignmentsRequest{Node: f.node.ID}))
+	as2, err := f.ctl.Assignments(ctx, &shoalv1.AssignmentsRequest{Node: f.node.ID})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -582,7 +583,7 @@ func TestEventStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	// One that has an end ends, with what was before it and without an error.
-	past, err := n.ctl.Events(testCtx(t), connect.NewRequest(&shoalv1.EventsRequest{SinceMs: start, UntilMs: time.Now().UnixMilli()}))
+	past, err := n.ctl.Events(testCtx(t), &shoalv1.EventsRequest{SinceMs: start, UntilMs: time.Now().UnixMilli()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -596,15 +597,15 @@ func TestEventStream(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(testCtx(t))
 	defer cancel()
-	open := func(since int64) *connect.ServerStreamForClient[shoalv1.Event] {
+	open := func(since int64) rpc.ServerStreamForClient[shoalv1.Event] {
 		t.Helper()
-		s, err := n.ctl.Events(ctx, connect.NewRequest(&shoalv1.EventsRequest{SinceMs: since}))
+		s, err := n.ctl.Events(ctx, &shoalv1.EventsRequest{SinceMs: since})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return s
 	}
-	await := func(s *connect.ServerStreamForClient[shoalv1.Event], typ, action, name string) *shoalv1.Event {
+	await := func(s rpc.ServerStreamForClient[shoalv1.Event], typ, action, name string) *shoalv1.Event {
 		t.Helper()
 		if !s.Receive() {
 			t.Fatalf("stream ended before %s %s %s: %v", typ, action, name, s.Err())
@@ -633,7 +634,7 @@ func TestEventStream(t *testing.T) {
 	}
 	n.createService(svc("web", 0, "app"))
 	await(fromNow, "service", "create", "web")
-	if _, err := n.ctl.RemoveService(ctx, connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: "web"})); err != nil {
+	if _, err := n.ctl.RemoveService(ctx, &shoalv1.RemoveServiceRequest{Ref: "web"}); err != nil {
 		t.Fatal(err)
 	}
 	await(fromNow, "service", "remove", "web")
@@ -659,11 +660,11 @@ func TestReportsKeepNodesReady(t *testing.T) {
 	n.start()
 	leaderAmong(t, []*simNode{n})
 	status := func() string {
-		resp, err := n.ctl.ListNodes(testCtx(t), connect.NewRequest(&shoalv1.ListNodesRequest{Refs: []string{"worker"}}))
+		resp, err := n.ctl.ListNodes(testCtx(t), &shoalv1.ListNodesRequest{Refs: []string{"worker"}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return resp.Msg.Nodes[0].Status
+		return resp.Nodes[0].Status
 	}
 	is := func(want string) {
 		t.Helper()
@@ -676,21 +677,21 @@ func TestReportsKeepNodesReady(t *testing.T) {
 	}
 	is(spec.NodeDown)
 	// What was down is not ready before its kernel follows the cluster.
-	_, err := n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID, Wiring: true}))
+	_, err := n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID, Wiring: true})
 	if err != nil || status() != spec.NodeDown {
 		t.Errorf("while its kernel does not follow: %s, %v", status(), err)
 	}
 	// A copy of its disk can't take its place while it answers.
-	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.9"}))
+	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.9"})
 	if connect.CodeOf(err) != connect.CodeFailedPrecondition {
 		t.Errorf("a report from another address: %v", err)
 	}
-	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Wiring: true}))
+	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Wiring: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	// With another address, as a laptop comes back.
-	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.9", ControlPort: 1, GossipPort: 2, DataPath: "nft"}))
+	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.9", ControlPort: 1, GossipPort: 2, DataPath: "nft"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -714,11 +715,11 @@ func TestWhatRanBeforeIsNotSaidToRun(t *testing.T) {
 	n.awaitTasks(1, "web")
 	n.report(n.node.ID, func(*shoalv1.Task) *shoalv1.TaskStatus { return &shoalv1.TaskStatus{State: "running", Pid: 4711} })
 	task := func(ctx context.Context) (*shoalv1.Task, error) {
-		resp, err := n.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Service: "web"}))
+		resp, err := n.ctl.ListTasks(ctx, &shoalv1.ListTasksRequest{Service: "web"})
 		if err != nil {
 			return nil, err
 		}
-		return resp.Msg.Tasks[0], nil
+		return resp.Tasks[0], nil
 	}
 	ran, err := task(testCtx(t))
 	if err != nil || ran.Status.State != "running" {
@@ -735,13 +736,13 @@ func TestWhatRanBeforeIsNotSaidToRun(t *testing.T) {
 		if x, err := task(ctx); err == nil {
 			t.Errorf("after %s: %v", after, x.Status)
 		}
-		if resp, err := n.ctl.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{})); err == nil {
-			t.Errorf("after %s: %v", after, resp.Msg.Services)
+		if resp, err := n.ctl.ListServices(ctx, &shoalv1.ListServicesRequest{}); err == nil {
+			t.Errorf("after %s: %v", after, resp.Services)
 		}
 	}
 	says := func(id string, known bool, tasks map[string]*shoalv1.TaskStatus) {
 		t.Helper()
-		if _, err := n.as(id, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: id, Tasks: tasks, TasksKnown: known})); err != nil {
+		if _, err := n.as(id, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: id, Tasks: tasks, TasksKnown: known}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -754,8 +755,8 @@ func TestWhatRanBeforeIsNotSaidToRun(t *testing.T) {
 	if x, err := task(testCtx(t)); err != nil || x.Status.State != "preparing" {
 		t.Errorf("%v, %v", x, err)
 	}
-	resp, err := n.ctl.ListServices(testCtx(t), connect.NewRequest(&shoalv1.ListServicesRequest{}))
-	if err != nil || resp.Msg.Services[0].Running != 0 {
+	resp, err := n.ctl.ListServices(testCtx(t), &shoalv1.ListServicesRequest{})
+	if err != nil || resp.Services[0].Running != 0 {
 		t.Errorf("%v, %v", resp, err)
 	}
 }
@@ -773,15 +774,15 @@ func TestServiceIsBehindUntilNodesFollow(t *testing.T) {
 	n.createService(req)
 	service := func(name string) *shoalv1.Service {
 		t.Helper()
-		resp, err := n.ctl.ListServices(testCtx(t), connect.NewRequest(&shoalv1.ListServicesRequest{Refs: []string{name}}))
+		resp, err := n.ctl.ListServices(testCtx(t), &shoalv1.ListServicesRequest{Refs: []string{name}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return resp.Msg.Services[0]
+		return resp.Services[0]
 	}
 	says := func(id string, index uint64) {
 		t.Helper()
-		if _, err := n.as(id, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: id, Applied: index})); err != nil {
+		if _, err := n.as(id, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: id, Applied: index}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -814,18 +815,18 @@ func TestFaults(t *testing.T) {
 	id := n.createService(svc("web", 0)).Id
 	says := func(fs ...*shoalv1.ReportRequest_Fault) {
 		t.Helper()
-		if _, err := n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID, Faults: fs})); err != nil {
+		if _, err := n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID, Faults: fs}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	expect := func(want string) {
 		t.Helper()
-		resp, err := n.ctl.ListServices(testCtx(t), connect.NewRequest(&shoalv1.ListServicesRequest{}))
+		resp, err := n.ctl.ListServices(testCtx(t), &shoalv1.ListServicesRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		var got []string
-		for _, s := range resp.Msg.Services {
+		for _, s := range resp.Services {
 			for _, f := range s.Faults {
 				got = append(got, s.Spec.Name+" "+f.Node+" "+f.Message)
 			}

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/testkit/slowtest"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -54,7 +54,7 @@ func damages() map[string]func(dir, old, other string) error {
 func report(via, n *simNode) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	_, err := shoalv1connect.NewControlClient(n.fwd.client, "http://"+via.addr()).Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: n.node.ID, ManagerReady: n.mgr != nil}))
+	_, err := rpc.NewControlClient(n.fwd.client, "http://"+via.addr()).Report(ctx, &shoalv1.ReportRequest{Node: n.node.ID, ManagerReady: n.mgr != nil})
 	return err
 }
 
@@ -167,21 +167,21 @@ func sameStore(a, b string) bool {
 // readmit does what the agent of a manager without a store does.
 func readmit(t *testing.T, via, n *simNode) {
 	t.Helper()
-	var resp *connect.Response[shoalv1.AdmitManagerResponse]
+	var resp *shoalv1.AdmitManagerResponse
 	eventually(t, "admission", func() (err error) {
-		resp, err = via.ctl.AdmitManager(testCtx(t), connect.NewRequest(&shoalv1.AdmitManagerRequest{Node: n.node.ID}))
+		resp, err = via.ctl.AdmitManager(testCtx(t), &shoalv1.AdmitManagerRequest{Node: n.node.ID})
 		return err
 	})
 	n.stop()
-	if err := (Admission{Term: resp.Msg.Term, Leader: resp.Msg.Leader}).Begin(n.dir, n.node.ID); err != nil {
+	if err := (Admission{Term: resp.Term, Leader: resp.Leader}).Begin(n.dir, n.node.ID); err != nil {
 		t.Fatal(err)
 	}
 	n.start()
 	if n.mgr == nil {
 		t.Fatalf("admitted, and: %v", n.lost)
 	}
-	if term, err := n.mgr.store.GetUint64(keyVoteTerm); err != nil || term < resp.Msg.Term {
-		t.Errorf("its vote of term %d is not given away: %d, %v", resp.Msg.Term, term, err)
+	if term, err := n.mgr.store.GetUint64(keyVoteTerm); err != nil || term < resp.Term {
+		t.Errorf("its vote of term %d is not given away: %d, %v", resp.Term, term, err)
 	}
 }
 
@@ -220,7 +220,7 @@ func TestAlone(t *testing.T) {
 		if n.mgr != nil {
 			t.Fatal("an empty cluster took the place of the lost one")
 		}
-		if _, err := n.ctl.AdmitManager(testCtx(t), connect.NewRequest(&shoalv1.AdmitManagerRequest{Node: n.node.ID})); err == nil {
+		if _, err := n.ctl.AdmitManager(testCtx(t), &shoalv1.AdmitManagerRequest{Node: n.node.ID}); err == nil {
 			t.Error("admitted by nobody")
 		}
 		n.stop()
@@ -235,7 +235,7 @@ func TestAdmitRefusals(t *testing.T) {
 	w.start()
 	join(t, m, w)
 	for _, id := range []string{"", "nix", w.node.ID, m.node.ID} {
-		if _, err := m.ctl.AdmitManager(testCtx(t), connect.NewRequest(&shoalv1.AdmitManagerRequest{Node: id})); err == nil {
+		if _, err := m.ctl.AdmitManager(testCtx(t), &shoalv1.AdmitManagerRequest{Node: id}); err == nil {
 			t.Errorf("node %q is admitted", id)
 		}
 	}

@@ -141,11 +141,11 @@ func TestJoinTokens(t *testing.T) {
 	ctx := testCtx(t)
 	rotate := func(role string) string {
 		t.Helper()
-		r, err := n.ctl.RotateToken(ctx, connect.NewRequest(&shoalv1.RotateTokenRequest{Role: role}))
+		r, err := n.ctl.RotateToken(ctx, &shoalv1.RotateTokenRequest{Role: role})
 		if err != nil {
 			t.Fatal(err)
 		}
-		tok, err := peer.ParseToken(r.Msg.Token)
+		tok, err := peer.ParseToken(r.Token)
 		if err != nil || tok.Digest != testRoot.Digest() {
 			t.Fatalf("%v, %v", tok, err)
 		}
@@ -159,11 +159,11 @@ func TestJoinTokens(t *testing.T) {
 		r := w.joinRequest()
 		r.Node.Role, r.Token = "", now
 		change(r)
-		resp, err := w.joiner(n).JoinNode(ctx, connect.NewRequest(r))
+		resp, err := w.joiner(n).JoinNode(ctx, r)
 		if err != nil {
 			return nil, err
 		}
-		return resp.Msg, nil
+		return resp, nil
 	}
 	for name, k := range map[string]struct {
 		change func(*shoalv1.JoinNodeRequest)
@@ -185,8 +185,8 @@ func TestJoinTokens(t *testing.T) {
 			t.Errorf("%s: %v, want %q", name, err, k.want)
 		}
 	}
-	nodes, err := n.ctl.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{}))
-	if err != nil || len(nodes.Msg.Nodes) != 1 {
+	nodes, err := n.ctl.ListNodes(ctx, &shoalv1.ListNodesRequest{})
+	if err != nil || len(nodes.Nodes) != 1 {
 		t.Errorf("after refused joins: %v, %v", nodes, err)
 	}
 	resp, err := try(func(*shoalv1.JoinNodeRequest) {})
@@ -239,11 +239,11 @@ func TestNobodySpeaksForAnother(t *testing.T) {
 		c := n.as(w.node.ID, role)
 		for what, err := range map[string]error{
 			"report": func() error {
-				_, err := c.Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: n.node.ID}))
+				_, err := c.Report(ctx, &shoalv1.ReportRequest{Node: n.node.ID})
 				return err
 			}(),
 			"assignments": func() error {
-				s, err := c.Assignments(ctx, connect.NewRequest(&shoalv1.AssignmentsRequest{Node: n.node.ID}))
+				s, err := c.Assignments(ctx, &shoalv1.AssignmentsRequest{Node: n.node.ID})
 				if err != nil {
 					return err
 				}
@@ -252,23 +252,23 @@ func TestNobodySpeaksForAnother(t *testing.T) {
 				return s.Err()
 			}(),
 			"renewal": func() error {
-				_, err := c.RenewCertificate(ctx, connect.NewRequest(&shoalv1.RenewCertificateRequest{Node: n.node.ID}))
+				_, err := c.RenewCertificate(ctx, &shoalv1.RenewCertificateRequest{Node: n.node.ID})
 				return err
 			}(),
 			"leave": func() error {
-				_, err := c.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: n.node.ID}))
+				_, err := c.LeaveNode(ctx, &shoalv1.LeaveNodeRequest{Node: n.node.ID})
 				return err
 			}(),
 			"questions about endpoints": func() error {
-				_, err := c.CheckEndpoints(ctx, connect.NewRequest(&shoalv1.CheckEndpointsRequest{Node: n.node.ID}))
+				_, err := c.CheckEndpoints(ctx, &shoalv1.CheckEndpointsRequest{Node: n.node.ID})
 				return err
 			}(),
 			"a name instead": func() error {
-				_, err := c.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: "node1"}))
+				_, err := c.LeaveNode(ctx, &shoalv1.LeaveNodeRequest{Node: "node1"})
 				return err
 			}(),
 			"nobody": func() error {
-				_, err := c.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{}))
+				_, err := c.LeaveNode(ctx, &shoalv1.LeaveNodeRequest{})
 				return err
 			}(),
 		} {
@@ -278,8 +278,8 @@ func TestNobodySpeaksForAnother(t *testing.T) {
 		}
 	}
 	// As itself, of a task that is another's: nothing comes of it.
-	_, err := n.as(w.node.ID, spec.RoleWorker).Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID,
-		Tasks: map[string]*shoalv1.TaskStatus{task: {State: "failed", AtMs: time.Now().UnixMilli()}}}))
+	_, err := n.as(w.node.ID, spec.RoleWorker).Report(ctx, &shoalv1.ReportRequest{Node: w.node.ID,
+		Tasks: map[string]*shoalv1.TaskStatus{task: {State: "failed", AtMs: time.Now().UnixMilli()}}})
 	if err != nil {
 		t.Error(err)
 	}
@@ -294,12 +294,12 @@ func TestNobodySpeaksForAnother(t *testing.T) {
 		return &shoalv1.CheckEndpointsRequest_Claim{Node: node, Task: x.ID, TaskName: x.Name, Service: x.Service, Network: x.Attachments[0].Network, Addrs: []string{addr}}
 	}
 	addr := x.Attachments[0].Addrs[0].String()
-	resp, err := n.as(w.node.ID, spec.RoleWorker).CheckEndpoints(ctx, connect.NewRequest(&shoalv1.CheckEndpointsRequest{Node: w.node.ID,
-		Claims: []*shoalv1.CheckEndpointsRequest_Claim{claim(w.node.ID, addr), claim(n.node.ID, addr), claim(n.node.ID, "10.0.0.99"), nil}}))
-	if err != nil || fmt.Sprint(resp.Msg.Wrong) != "[0 2 3]" {
+	resp, err := n.as(w.node.ID, spec.RoleWorker).CheckEndpoints(ctx, &shoalv1.CheckEndpointsRequest{Node: w.node.ID,
+		Claims: []*shoalv1.CheckEndpointsRequest_Claim{claim(w.node.ID, addr), claim(n.node.ID, addr), claim(n.node.ID, "10.0.0.99"), nil}})
+	if err != nil || fmt.Sprint(resp.Wrong) != "[0 2 3]" {
 		t.Errorf("%v, %v", resp, err)
 	}
-	_, err = n.as(w.node.ID, spec.RoleWorker).CheckEndpoints(ctx, connect.NewRequest(&shoalv1.CheckEndpointsRequest{Node: w.node.ID, Claims: []*shoalv1.CheckEndpointsRequest_Claim{claim(n.node.ID, "x")}}))
+	_, err = n.as(w.node.ID, spec.RoleWorker).CheckEndpoints(ctx, &shoalv1.CheckEndpointsRequest{Node: w.node.ID, Claims: []*shoalv1.CheckEndpointsRequest_Claim{claim(n.node.ID, "x")}})
 	if connect.CodeOf(err) != connect.CodeInvalidArgument {
 		t.Error(err)
 	}
@@ -320,33 +320,33 @@ func TestChangeOfRoot(t *testing.T) {
 	if _, err := n.mgr.Propose(ctx, state.Command{SetNodeStatus: down}); err != nil {
 		t.Fatal(err)
 	}
-	r, err := n.ctl.RotateCA(ctx, connect.NewRequest(&shoalv1.RotateCARequest{}))
+	r, err := n.ctl.RotateCA(ctx, &shoalv1.RotateCARequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.ctl.RotateCA(ctx, connect.NewRequest(&shoalv1.RotateCARequest{})); connect.CodeOf(err) != connect.CodeFailedPrecondition {
+	if _, err := n.ctl.RotateCA(ctx, &shoalv1.RotateCARequest{}); connect.CodeOf(err) != connect.CodeFailedPrecondition {
 		t.Errorf("a second change: %v", err)
 	}
 	show := func() *shoalv1.ShowCAResponse {
 		t.Helper()
-		s, err := n.ctl.ShowCA(ctx, connect.NewRequest(&shoalv1.ShowCARequest{}))
+		s, err := n.ctl.ShowCA(ctx, &shoalv1.ShowCARequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return s.Msg
+		return s
 	}
-	if s := show(); len(s.Waiting) != 2 || len(s.Lost) != 1 || s.Lost[0] != "dead" || s.Old == nil || s.Root.Digest != r.Msg.Digest {
+	if s := show(); len(s.Waiting) != 2 || len(s.Lost) != 1 || s.Lost[0] != "dead" || s.Old == nil || s.Root.Digest != r.Digest {
 		t.Errorf("%v", s)
 	}
 	renew := func(x *simNode) {
 		t.Helper()
 		c := n.as(x.node.ID, x.node.Role)
-		resp, err := c.RenewCertificate(ctx, connect.NewRequest(&shoalv1.RenewCertificateRequest{Node: x.node.ID}))
+		resp, err := c.RenewCertificate(ctx, &shoalv1.RenewCertificateRequest{Node: x.node.ID})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if x != n && len(resp.Msg.Certificate.Roots) != 2 {
-			t.Errorf("%d roots", len(resp.Msg.Certificate.Roots))
+		if x != n && len(resp.Certificate.Roots) != 2 {
+			t.Errorf("%d roots", len(resp.Certificate.Roots))
 		}
 	}
 	renew(w)
@@ -358,7 +358,7 @@ func TestChangeOfRoot(t *testing.T) {
 		if s := show(); s.Old == nil {
 			t.Errorf("the old root went before %s moved", x.node.Name)
 		}
-		if _, err := n.as(x.node.ID, x.node.Role).Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: x.node.ID, CertificateRoot: r.Msg.Digest, ManagerReady: x == n})); err != nil {
+		if _, err := n.as(x.node.ID, x.node.Role).Report(ctx, &shoalv1.ReportRequest{Node: x.node.ID, CertificateRoot: r.Digest, ManagerReady: x == n}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -368,7 +368,7 @@ func TestChangeOfRoot(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := n.mgr.Propose(context.Background(), state.Command{DropRoot: &state.DropRoot{Digest: r.Msg.Digest}}); err == nil {
+	if _, err := n.mgr.Propose(context.Background(), state.Command{DropRoot: &state.DropRoot{Digest: r.Digest}}); err == nil {
 		t.Error("the last root was dropped")
 	}
 }

@@ -232,11 +232,11 @@ func (v *voting) Remove(n spec.Node) {
 }
 
 // AdmitManager lets a manager that has no store, or has lost it, begin anew.
-func (v *voting) AdmitManager(_ context.Context, req *connect.Request[shoalv1.AdmitManagerRequest]) (*connect.Response[shoalv1.AdmitManagerResponse], error) {
+func (v *voting) AdmitManager(_ context.Context, req *shoalv1.AdmitManagerRequest) (*shoalv1.AdmitManagerResponse, error) {
 	err := v.h.Answer(func(st *state.State) error {
-		n, ok := st.NodeByID(req.Msg.Node)
+		n, ok := st.NodeByID(req.Node)
 		if !ok {
-			return &state.NotFoundError{Kind: "node", Ref: req.Msg.Node}
+			return &state.NotFoundError{Kind: "node", Ref: req.Node}
 		}
 		if n.Role != spec.RoleManager {
 			return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("node %s is not a manager", n.Name))
@@ -246,7 +246,7 @@ func (v *voting) AdmitManager(_ context.Context, req *connect.Request[shoalv1.Ad
 	if err != nil {
 		return nil, err
 	}
-	a, err := v.readmit(req.Msg.Node)
+	a, err := v.readmit(req.Node)
 	if err != nil {
 		var ce *connect.Error
 		if errors.As(err, &ce) {
@@ -254,7 +254,7 @@ func (v *voting) AdmitManager(_ context.Context, req *connect.Request[shoalv1.Ad
 		}
 		return nil, connect.NewError(connect.CodeUnavailable, err)
 	}
-	return connect.NewResponse(&shoalv1.AdmitManagerResponse{Term: a.Term, Leader: a.Leader, Index: a.Index}), nil
+	return &shoalv1.AdmitManagerResponse{Term: a.Term, Leader: a.Leader, Index: a.Index}, nil
 }
 
 // readmit takes a manager that has lost its store out of raft, and tells it from

@@ -18,7 +18,7 @@ func (n *simNode) watch(t *testing.T, req *shoalv1.WatchRequest) (until func(wha
 	t.Helper()
 	ctx, cancel := context.WithTimeout(testCtx(t), 10*time.Second)
 	t.Cleanup(cancel)
-	s, err := n.ctl.Watch(ctx, connect.NewRequest(req))
+	s, err := n.ctl.Watch(ctx, req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func TestWatch(t *testing.T) {
 	says := func(id string, r *shoalv1.ReportRequest) {
 		t.Helper()
 		r.Node = id
-		if _, err := n.as(id, spec.RoleWorker).Report(testCtx(t), connect.NewRequest(r)); err != nil {
+		if _, err := n.as(id, spec.RoleWorker).Report(testCtx(t), r); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -82,7 +82,7 @@ func TestWatch(t *testing.T) {
 	until("a fault", func(r *shoalv1.WatchResponse) bool {
 		return len(r.Services[0].Faults) == 1 && r.Services[0].Faults[0].Message == "port taken"
 	})
-	if _, err := n.ctl.RemoveService(testCtx(t), connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: web.Id})); err != nil {
+	if _, err := n.ctl.RemoveService(testCtx(t), &shoalv1.RemoveServiceRequest{Ref: web.Id}); err != nil {
 		t.Fatal(err)
 	}
 	until("it is gone", func(r *shoalv1.WatchResponse) bool { return len(r.Services) == 0 })
@@ -91,11 +91,11 @@ func TestWatch(t *testing.T) {
 // TestWatchOfTasks: of tasks that were asked for by themselves, until they are gone.
 func TestWatchOfTasks(t *testing.T) {
 	n := newCluster(t, 1)[0]
-	made, err := n.ctl.CreateTask(testCtx(t), connect.NewRequest(&shoalv1.CreateTaskRequest{Name: "one", Node: "node1", Spec: &shoalv1.TaskSpec{Command: []string{"true"}}}))
+	made, err := n.ctl.CreateTask(testCtx(t), &shoalv1.CreateTaskRequest{Name: "one", Node: "node1", Spec: &shoalv1.TaskSpec{Command: []string{"true"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	id := made.Msg.Task.Id
+	id := made.Task.Id
 	until, _ := n.watch(t, &shoalv1.WatchRequest{Tasks: []string{id, "one", "nosuch"}})
 	until("it is there once", func(r *shoalv1.WatchResponse) bool {
 		if len(r.Tasks) != 1 || r.Tasks[0].Id != id {
@@ -103,7 +103,7 @@ func TestWatchOfTasks(t *testing.T) {
 		}
 		return true
 	})
-	if _, err := n.ctl.StopTask(testCtx(t), connect.NewRequest(&shoalv1.StopTaskRequest{Ref: id, Remove: true})); err != nil {
+	if _, err := n.ctl.StopTask(testCtx(t), &shoalv1.StopTaskRequest{Ref: id, Remove: true}); err != nil {
 		t.Fatal(err)
 	}
 	n.report(n.node.ID, func(*shoalv1.Task) *shoalv1.TaskStatus {
@@ -111,7 +111,7 @@ func TestWatchOfTasks(t *testing.T) {
 	})
 	until("it is gone", func(r *shoalv1.WatchResponse) bool { return len(r.Tasks) == 0 })
 	for _, bad := range []*shoalv1.WatchRequest{{}, {Tasks: make([]string, watch.MaxWatched+1)}} {
-		s, err := n.ctl.Watch(testCtx(t), connect.NewRequest(bad))
+		s, err := n.ctl.Watch(testCtx(t), bad)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -135,28 +135,28 @@ func TestWatchOfLists(t *testing.T) {
 		}
 	}
 	id, worker := spec.NewID(), n.as(w.node.ID, spec.RoleWorker)
-	must(n.ctl.CreateAddress(testCtx(t), connect.NewRequest(&shoalv1.CreateAddressRequest{
-		Address: &shoalv1.Address{Id: id, Name: "public", Addrs: []string{"192.0.2.100"}}})))
+	must(n.ctl.CreateAddress(testCtx(t), &shoalv1.CreateAddressRequest{
+		Address: &shoalv1.Address{Id: id, Name: "public", Addrs: []string{"192.0.2.100"}}}))
 	until, _ := n.watch(t, &shoalv1.WatchRequest{Volumes: &shoalv1.ListVolumesRequest{},
 		Addresses: &shoalv1.ListAddressesRequest{}, Nodes: &shoalv1.ListNodesRequest{Refs: []string{w.node.ID}}})
 	until("the lists", func(r *shoalv1.WatchResponse) bool {
 		return r.Volumes.GetTracked() && len(r.Addresses.GetAddresses()) == 1 && len(r.Nodes.GetNodes()) == 1
 	})
 
-	must(worker.SyncVolumes(testCtx(t), connect.NewRequest(&shoalv1.SyncVolumesRequest{Node: w.node.ID, Listed: true,
-		Volumes: []*shoalv1.VolumeCopy{{Name: "data"}}})))
-	must(n.ctl.MoveVolume(testCtx(t), connect.NewRequest(&shoalv1.MoveVolumeRequest{Name: "data", To: n.node.ID})))
+	must(worker.SyncVolumes(testCtx(t), &shoalv1.SyncVolumesRequest{Node: w.node.ID, Listed: true,
+		Volumes: []*shoalv1.VolumeCopy{{Name: "data"}}}))
+	must(n.ctl.MoveVolume(testCtx(t), &shoalv1.MoveVolumeRequest{Name: "data", To: n.node.ID}))
 	until("a move", func(r *shoalv1.WatchResponse) bool { return len(r.Volumes.Moves) == 1 })
 
 	news := n.mgr.host.Reports.News()
-	must(worker.Report(testCtx(t), connect.NewRequest(&shoalv1.ReportRequest{Node: w.node.ID,
-		Addresses: []*shoalv1.AddressState{{Id: id, Held: true}}})))
+	must(worker.Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID,
+		Addresses: []*shoalv1.AddressState{{Id: id, Held: true}}}))
 	if news == n.mgr.host.Reports.News() {
 		t.Error("a new holder doesn't wake the streams")
 	}
 	until("a holder", func(r *shoalv1.WatchResponse) bool { return len(r.Addresses.Addresses[0].Status.Holders) == 1 })
 
-	must(n.ctl.UpdateNode(testCtx(t), connect.NewRequest(&shoalv1.UpdateNodeRequest{Ref: w.node.ID, Name: new("other")})))
+	must(n.ctl.UpdateNode(testCtx(t), &shoalv1.UpdateNodeRequest{Ref: w.node.ID, Name: new("other")}))
 	until("a new name", func(r *shoalv1.WatchResponse) bool { return r.Nodes.Nodes[0].Name == "other" })
 
 	_, end := n.watch(t, &shoalv1.WatchRequest{Addresses: &shoalv1.ListAddressesRequest{Refs: []string{"no-such"}}})

@@ -24,13 +24,12 @@ import (
 	"syscall"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/gossip"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -257,14 +256,14 @@ func (l *attacker) thieve(every repeat) {
 		return
 	}
 	p := peer.New(peer.Config{Credentials: creds})
-	client := func(to netip.Addr) shoalv1connect.ControlClient {
+	client := func(to netip.Addr) rpc.ControlClient {
 		tr := &http.Transport{Protocols: new(http.Protocols), DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return p.Dial(ctx, netip.AddrPortFrom(to, 2377).String(), peer.ProtoAPI, nil)
 		}}
 		tr.Protocols.SetUnencryptedHTTP2(true)
-		return shoalv1connect.NewControlClient(&http.Client{Transport: tr, Timeout: 3 * time.Second}, "http://x")
+		return rpc.NewControlClient(&http.Client{Transport: tr, Timeout: 3 * time.Second}, "http://x")
 	}
-	clients := map[netip.Addr]shoalv1connect.ControlClient{}
+	clients := map[netip.Addr]rpc.ControlClient{}
 	for _, a := range l.Targets {
 		clients[a] = client(a)
 	}
@@ -275,18 +274,18 @@ func (l *attacker) thieve(every repeat) {
 		return nil
 	}
 	every("calls as another node", 100*time.Millisecond, func(ctx context.Context, to netip.Addr) error {
-		_, err := clients[to].Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: l.Victim, DeadPeers: []string{l.Victim}}))
+		_, err := clients[to].Report(ctx, &shoalv1.ReportRequest{Node: l.Victim, DeadPeers: []string{l.Victim}})
 		return denied(err)
 	})
 	every("calls of a user", 100*time.Millisecond, func(ctx context.Context, to netip.Addr) error {
-		_, err := clients[to].CreateNetwork(ctx, connect.NewRequest(&shoalv1.CreateNetworkRequest{Name: "evil"}))
+		_, err := clients[to].CreateNetwork(ctx, &shoalv1.CreateNetworkRequest{Name: "evil"})
 		return denied(err)
 	})
 	every("unbounded assignments", 100*time.Millisecond, func(ctx context.Context, to netip.Addr) error {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 		time.AfterFunc(3*time.Second, cancel)
 		go func() { // many at a time, and nobody reads what comes
-			s, err := clients[to].Assignments(ctx, connect.NewRequest(&shoalv1.AssignmentsRequest{Node: l.Self}))
+			s, err := clients[to].Assignments(ctx, &shoalv1.AssignmentsRequest{Node: l.Self})
 			if err == nil {
 				<-ctx.Done()
 				s.Close()
@@ -295,19 +294,19 @@ func (l *attacker) thieve(every repeat) {
 		return nil
 	})
 	every("big messages", 500*time.Millisecond, func(ctx context.Context, to netip.Addr) error {
-		_, err := clients[to].Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: l.Self, ContainersWhy: strings.Repeat("x", 8<<20)}))
+		_, err := clients[to].Report(ctx, &shoalv1.ReportRequest{Node: l.Self, ContainersWhy: strings.Repeat("x", 8<<20)})
 		return denied(err)
 	})
 	news := 0
 	every("reports that are news each time", 50*time.Millisecond, func(ctx context.Context, to netip.Addr) error {
 		news++
-		_, err := clients[to].Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: l.Self, Addr: l.Addr.String(), ControlPort: 2377, GossipPort: 7946,
-			Level: 1 << 30, Build: fmt.Sprint("evil", news), NanoCpus: math.MaxInt64, Memory: math.MaxInt64, Applied: math.MaxUint64, GossipKey: math.MaxUint64}))
+		_, err := clients[to].Report(ctx, &shoalv1.ReportRequest{Node: l.Self, Addr: l.Addr.String(), ControlPort: 2377, GossipPort: 7946,
+			Level: 1 << 30, Build: fmt.Sprint("evil", news), NanoCpus: math.MaxInt64, Memory: math.MaxInt64, Applied: math.MaxUint64, GossipKey: math.MaxUint64})
 		_ = err // some are taken: it is the node's own
 		return nil
 	})
 	every("renewals", 200*time.Millisecond, func(ctx context.Context, to netip.Addr) error {
-		_, _ = clients[to].RenewCertificate(ctx, connect.NewRequest(&shoalv1.RenewCertificateRequest{Node: l.Self}))
+		_, _ = clients[to].RenewCertificate(ctx, &shoalv1.RenewCertificateRequest{Node: l.Self})
 		return nil
 	})
 	every("connections of one node", 2*time.Second, func(ctx context.Context, to netip.Addr) error {

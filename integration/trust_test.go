@@ -18,7 +18,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/lab"
 	"github.com/shoalnet/shoal/peer"
@@ -97,7 +97,7 @@ func testTrust(t *testing.T, s site) {
 
 	t.Run("with a worker's key", func(t *testing.T) {
 		stolen := s.steal("node2")
-		ctl := shoalv1connect.NewControlClient(s.thief(t, stolen, "node1"), "http://x")
+		ctl := rpc.NewControlClient(s.thief(t, stolen, "node1"), "http://x")
 		ctx := t.Context()
 		var ids = map[string]string{}
 		for _, n := range s.nodeIDs() {
@@ -105,33 +105,33 @@ func testTrust(t *testing.T, s site) {
 		}
 		for what, call := range map[string]func() error{
 			"a network": func() error {
-				_, err := ctl.CreateNetwork(ctx, connect.NewRequest(&shoalv1.CreateNetworkRequest{Name: "evil"}))
+				_, err := ctl.CreateNetwork(ctx, &shoalv1.CreateNetworkRequest{Name: "evil"})
 				return err
 			},
 			"services": func() error {
-				_, err := ctl.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{}))
+				_, err := ctl.ListServices(ctx, &shoalv1.ListServicesRequest{})
 				return err
 			},
 			"tokens": func() error {
-				_, err := ctl.ShowToken(ctx, connect.NewRequest(&shoalv1.ShowTokenRequest{Role: "manager"}))
+				_, err := ctl.ShowToken(ctx, &shoalv1.ShowTokenRequest{Role: "manager"})
 				return err
 			},
 			"promotion": func() error {
 				role := "manager"
-				_, err := ctl.UpdateNode(ctx, connect.NewRequest(&shoalv1.UpdateNodeRequest{Ref: "node2", Role: &role}))
+				_, err := ctl.UpdateNode(ctx, &shoalv1.UpdateNodeRequest{Ref: "node2", Role: &role})
 				return err
 			},
 			"another's report": func() error {
-				_, err := ctl.Report(ctx, connect.NewRequest(&shoalv1.ReportRequest{Node: ids["node3"]}))
+				_, err := ctl.Report(ctx, &shoalv1.ReportRequest{Node: ids["node3"]})
 				return err
 			},
 			"another's leave": func() error {
-				_, err := ctl.LeaveNode(ctx, connect.NewRequest(&shoalv1.LeaveNodeRequest{Node: ids["node3"]}))
+				_, err := ctl.LeaveNode(ctx, &shoalv1.LeaveNodeRequest{Node: ids["node3"]})
 				return err
 			},
 			"exec on a worker": func() error {
-				c := shoalv1connect.NewNodeClient(s.thief(t, stolen, "node3"), "http://x")
-				_, err := c.Tasks(ctx, connect.NewRequest(&shoalv1.TasksRequest{}))
+				c := rpc.NewNodeClient(s.thief(t, stolen, "node3"), "http://x")
+				_, err := c.Tasks(ctx, &shoalv1.TasksRequest{})
 				return err
 			},
 		} {
@@ -258,8 +258,8 @@ func testTrust(t *testing.T, s site) {
 		s.ok("node1", "shoal node rm --force node3")
 		for _, n := range []string{"node1", "node2"} {
 			s.eventually(slow(5*time.Second), func() error {
-				ctl := shoalv1connect.NewControlClient(s.thief(t, stolen, n), "http://x")
-				_, err := ctl.Report(t.Context(), connect.NewRequest(&shoalv1.ReportRequest{Node: info.ID}))
+				ctl := rpc.NewControlClient(s.thief(t, stolen, n), "http://x")
+				_, err := ctl.Report(t.Context(), &shoalv1.ReportRequest{Node: info.ID})
 				if err == nil || !strings.Contains(err.Error(), "was removed from the cluster") {
 					return fmt.Errorf("%s: %v", n, err)
 				}

@@ -8,10 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/lab"
 	"github.com/shoalnet/shoal/ui/uitest"
 )
@@ -83,11 +81,11 @@ func TestRequests(t *testing.T) {
 	s.eventually(slow(10*time.Second), func() error {
 		var accepted, refused uint64
 		for _, n := range s.Nodes() {
-			resp, err := client.New(n.Socket).Node.Requests(t.Context(), connect.NewRequest(&shoalv1.RequestsRequest{Service: services[0].Id}))
+			resp, err := client.New(n.Socket).Node.Requests(t.Context(), &shoalv1.RequestsRequest{Service: services[0].Id})
 			if err != nil {
 				return err
 			}
-			for _, m := range resp.Msg.Minutes {
+			for _, m := range resp.Minutes {
 				accepted, refused = accepted+m.Accepted, refused+m.Refused
 			}
 		}

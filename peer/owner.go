@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 )
 
 // Owner refuses calls that name another node than the caller, where [Table] says
@@ -15,6 +16,9 @@ type Owner struct{}
 func ownCall(ctx context.Context, spec connect.Spec, msg any) error {
 	if r, ok := ruleOf(spec.Procedure); !ok || !r.Own {
 		return nil
+	}
+	if wrapped, ok := msg.(proto.Message); ok {
+		msg = wrapped.ProtoReflect().Interface() // package rpc wraps its messages
 	}
 	m, ok := msg.(interface{ GetNode() string })
 	if !ok {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/rollout"
 )
@@ -89,7 +89,7 @@ func (d *deployment) prepare(ctx context.Context) (err error) {
 		d.say(ch)
 		switch ch.Kind {
 		case "node":
-			_, err = d.c.Control.UpdateNode(ctx, connect.NewRequest(&shoalv1.UpdateNodeRequest{Ref: ch.Name, SetLabels: d.labels[ch.Name].Labels}))
+			_, err = d.c.Control.UpdateNode(ctx, &shoalv1.UpdateNodeRequest{Ref: ch.Name, SetLabels: d.labels[ch.Name].Labels})
 		case "network":
 			if ch.Action == Update {
 				err = d.encryptNetwork(ctx, ch.Name)
@@ -147,11 +147,11 @@ func (d *deployment) encryptNetwork(ctx context.Context, name string) error {
 func (d *deployment) makeBlob(ctx context.Context, ch Change, b Blob) (err error) {
 	switch {
 	case ch.Action == Create:
-		_, err = d.c.Control.CreateBlob(ctx, connect.NewRequest(&shoalv1.CreateBlobRequest{Blob: b.message()}))
+		_, err = d.c.Control.CreateBlob(ctx, &shoalv1.CreateBlobRequest{Blob: b.message()})
 	case d.versions[object{ch.Kind, ch.Name}] != nil:
 		_, err = d.c.ReplaceBlob(ctx, b.message())
 	default:
-		_, err = d.c.Control.UpdateBlob(ctx, connect.NewRequest(&shoalv1.UpdateBlobRequest{Kind: ch.Kind, Ref: b.Name, Labels: b.Labels, Data: b.Data}))
+		_, err = d.c.Control.UpdateBlob(ctx, &shoalv1.UpdateBlobRequest{Kind: ch.Kind, Ref: b.Name, Labels: b.Labels, Data: b.Data})
 	}
 	return err
 }
@@ -270,9 +270,7 @@ func movesRoutes(moves []portMove) bool {
 
 // sendOnce asks for the service again, which others may have changed since the plan was made. gently has routes move
 // in one step, and only when their new service runs.
-func (d *deployment) sendOnce(
-	ctx context.Context, v *servicePlan, take, leave []portMove, gently bool,
-) (s *shoalv1.Service, err error) {
+func (d *deployment) sendOnce(ctx context.Context, v *servicePlan, take, leave []portMove, gently bool) (s *shoalv1.Service, err error) {
 	is, err := d.find(ctx, v.name)
 	if err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/spec"
@@ -77,12 +77,12 @@ func (p *Plan) try(ctx context.Context, now cluster) (map[object]error, error) {
 	if err != nil || len(steps) == 0 {
 		return nil, err
 	}
-	resp, err := p.c.Control.CheckChanges(ctx, connect.NewRequest(&shoalv1.CheckChangesRequest{Changes: steps}))
+	resp, err := p.c.Control.CheckChanges(ctx, &shoalv1.CheckChangesRequest{Changes: steps})
 	if err != nil {
 		return nil, err
 	}
 	refused := map[object]error{}
-	for i, r := range resp.Msg.Results[:min(len(resp.Msg.Results), len(of))] {
+	for i, r := range resp.Results[:min(len(resp.Results), len(of))] {
 		ch, code := &p.Changes[of[i]], connect.Code(r.Code)
 		ch.ReplacesTasks = ch.ReplacesTasks || r.ReplacesTasks
 		for _, w := range r.Warnings {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	public "github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
@@ -21,14 +21,15 @@ func ofEarlierVersion(s *shoalv1.Service, stack string, level int) bool {
 
 // Tolerates reports whether a running stack is deployed in spite of [File.Mistakes]. It returns false if the cluster
 // doesn't answer.
-func Tolerates(ctx context.Context, c *client.Client, stack string) bool {
-	info, err := c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+func Tolerates(ctx context.Context, c *public.Client, stack string) bool {
+	plain := typed.Plain[client.Client](c)
+	info, err := plain.Local.Info(ctx, &shoalv1.InfoRequest{})
 	if err != nil {
 		return false
 	}
-	services, _ := c.Services(ctx)
+	services, _ := plain.Services(ctx)
 	return slices.ContainsFunc(services, func(s *shoalv1.Service) bool {
-		return ofEarlierVersion(s, stack, int(info.Msg.GetClusterLevel()))
+		return ofEarlierVersion(s, stack, int(info.GetClusterLevel()))
 	})
 }
 

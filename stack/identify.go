@@ -7,13 +7,12 @@ import (
 	"fmt"
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 )
 
@@ -71,9 +70,9 @@ func (p *Plan) image(ctx context.Context, v Service, is *shoalv1.Service, auth s
 	}
 	r, ok := p.images[image]
 	if !ok {
-		resp, err := p.c.Node.ImageResolve(ctx, connect.NewRequest(&shoalv1.ImageResolveRequest{Image: image, Auth: auth}))
+		resp, err := p.c.Node.ImageResolve(ctx, &shoalv1.ImageResolveRequest{Image: image, Auth: auth})
 		if err == nil {
-			r.answer = resp.Msg
+			r.answer = resp
 		}
 		r.why = cmp.Or(r.answer.GetRegistryError(), reason(err))
 		p.images[image] = r

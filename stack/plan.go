@@ -13,8 +13,10 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
@@ -176,10 +178,11 @@ func look(ctx context.Context, c *client.Client, node string) (out cluster, err 
 
 // NewPlan compares objects with what the cluster has, and has the managers check the changes. It
 // changes nothing. It fails if something is missing or in the way, and then names all of that.
-func NewPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Plan, error) {
+func NewPlan(ctx context.Context, c *public.Client, o *Objects, s Settings) (*Plan, error) {
+	plain := typed.Plain[client.Client](c)
 	unchosen := map[string]error{}
 	for {
-		if p, err := newPlan(ctx, c, o, s, unchosen); !errors.Is(err, errReplan) {
+		if p, err := newPlan(ctx, plain, o, s, unchosen); !errors.Is(err, errReplan) {
 			return p, err
 		}
 	}
@@ -188,11 +191,11 @@ func NewPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings, unchosen map[string]error) (*Plan, error) {
 	p := &Plan{c: c, objects: o, settings: s, unchosen: unchosen, images: map[string]resolved{}, versions: map[object]*shoalv1.Blob{},
 		services: map[string]*servicePlan{}, pruned: map[string]*shoalv1.Service{}}
-	info, err := c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	info, err := c.Local.Info(ctx, &shoalv1.InfoRequest{})
 	if err != nil {
 		return nil, err
 	}
-	p.node, p.level = info.Msg.GetNode().GetId(), int(info.Msg.ClusterLevel)
+	p.node, p.level = info.GetNode().GetId(), int(info.ClusterLevel)
 	now, err := look(ctx, c, p.node)
 	if err != nil {
 		return nil, err
@@ -429,11 +432,11 @@ func (p *Plan) blob(ctx context.Context, b Blob, now cluster) (Change, error) {
 		return ch, fmt.Errorf("%[1]s %[2]s has other data in the cluster, and a new version needs all managers at feature "+
 			"level %[3]d: upgrade them, or give the new %[1]s another name with 'name:', such as %[2]s_2", b.Kind, b.Name, client.VersionsLevel)
 	default:
-		resp, err := p.c.Control.ReplaceBlob(ctx, connect.NewRequest(&shoalv1.ReplaceBlobRequest{Blob: b.message(), DryRun: true}))
+		resp, err := p.c.Control.ReplaceBlob(ctx, &shoalv1.ReplaceBlobRequest{Blob: b.message(), DryRun: true})
 		if err != nil {
 			return ch, err
 		}
-		now.blobs(b.Kind)[b.Name], p.versions[object{ch.Kind, ch.Name}] = resp.Msg.Blob, resp.Msg.Blob
+		now.blobs(b.Kind)[b.Name], p.versions[object{ch.Kind, ch.Name}] = resp.Blob, resp.Blob
 	}
 	if !maps.Equal(is.Labels, b.Labels) && !p.settings.Import {
 		ch.Fields = append(ch.Fields, "labels")
@@ -448,7 +451,7 @@ func (p *Plan) blob(ctx context.Context, b Blob, now cluster) (Change, error) {
 // nobody. They change nothing, because the labels are the same.
 func (p *Plan) hasData(ctx context.Context, is *shoalv1.Blob, b Blob) (bool, error) {
 	req := &shoalv1.UpdateBlobRequest{Kind: string(b.Kind), Ref: is.Id, Labels: is.Labels, Data: b.Data}
-	_, err := p.c.Control.UpdateBlob(ctx, connect.NewRequest(req))
+	_, err := p.c.Control.UpdateBlob(ctx, req)
 	if connect.CodeOf(err) == connect.CodeInvalidArgument {
 		return false, nil
 	}

@@ -11,7 +11,9 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	public "github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -23,7 +25,11 @@ var ErrNothing = errors.New("nothing found in stack")
 // ended, which takes as long as their grace periods allow. Without, a stack of the same name
 // can be deployed at once all the same: the managers wait for what is ending. say is told of
 // each object.
-func Delete(ctx context.Context, c *client.Client, stack string, wait bool, say func(string)) error {
+func Delete(ctx context.Context, c *public.Client, stack string, wait bool, say func(string)) error {
+	return deleteStack(ctx, typed.Plain[client.Client](c), stack, wait, say)
+}
+
+func deleteStack(ctx context.Context, c *client.Client, stack string, wait bool, say func(string)) error {
 	now, err := look(ctx, c, "")
 	if err != nil {
 		return err
@@ -53,7 +59,7 @@ func Delete(ctx context.Context, c *client.Client, stack string, wait bool, say 
 		for _, name := range slices.Sorted(maps.Keys(all)) {
 			if b := all[name]; of(b.Labels) {
 				remove(string(kind), name, func() error {
-					_, err := c.Control.RemoveBlob(ctx, connect.NewRequest(&shoalv1.RemoveBlobRequest{Kind: string(kind), Ref: b.Id}))
+					_, err := c.Control.RemoveBlob(ctx, &shoalv1.RemoveBlobRequest{Kind: string(kind), Ref: b.Id})
 					return err
 				})
 			}
@@ -65,7 +71,7 @@ func Delete(ctx context.Context, c *client.Client, stack string, wait bool, say 
 	for _, name := range slices.Sorted(maps.Keys(now.networks)) {
 		if n := now.networks[name]; of(n.Labels) {
 			remove("network", name, func() error {
-				_, err := c.Control.RemoveNetwork(ctx, connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: n.Id}))
+				_, err := c.Control.RemoveNetwork(ctx, &shoalv1.RemoveNetworkRequest{Ref: n.Id})
 				return err
 			})
 		}

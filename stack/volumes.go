@@ -13,8 +13,9 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -212,14 +213,14 @@ func (c *volumeCheck) list(ctx context.Context, node string) []*shoalv1.Volume {
 	}
 	ctx, cancel := context.WithTimeout(ctx, volumeListTimeout)
 	defer cancel()
-	resp, err := c.c.Node.VolumeList(ctx, client.ForNode(&shoalv1.VolumeListRequest{}, node))
+	resp, err := c.c.Node.VolumeList(rpc.OnNode(ctx, node), &shoalv1.VolumeListRequest{})
 	if c.lists[node] = nil; err != nil {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("the volumes on %s can't be compared with the files, so replicas "+
 			"may fail there: %s", c.nodes[node].GetName(), client.Message(err)))
 		return nil
 	}
-	c.lists[node] = resp.Msg.Volumes
-	return resp.Msg.Volumes
+	c.lists[node] = resp.Volumes
+	return resp.Volumes
 }
 
 // driverDifference says how a volume's plugin and options differ from those of a mount, or returns "". It names no

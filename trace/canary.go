@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // canaryNote returns what follows the name of a canary's replica in a verdict; "" for other tasks.

@@ -8,30 +8,34 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	public "github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/api/typed"
 )
 
 // nodeWait is how long a node has to answer.
 const nodeWait = 5 * time.Second
 
 // onNode turns a call of the API into one that goes to a node, by its ID.
-func onNode[Q, A any](call func(context.Context, *connect.Request[Q]) (*connect.Response[A], error)) func(context.Context, string, *Q) (*A, error) {
+func onNode[Q, A any](call func(context.Context, *Q) (*A, error)) func(context.Context, string, *Q) (*A, error) {
 	return func(ctx context.Context, node string, req *Q) (*A, error) {
 		ctx, cancel := context.WithTimeout(ctx, nodeWait)
 		defer cancel()
-		resp, err := call(ctx, client.ForNode(req, node))
+		resp, err := call(rpc.OnNode(ctx, node), req)
 		if connect.CodeOf(err) == connect.CodeUnimplemented {
 			return nil, errors.New("its version of Shoal is too old")
 		}
 		if err != nil {
 			return nil, err
 		}
-		return resp.Msg, nil
+		return resp, nil
 	}
 }
 
 // Read reads what a trace needs of the cluster.
-func Read(ctx context.Context, api *client.Client) (Cluster, error) {
+func Read(ctx context.Context, c *public.Client) (Cluster, error) {
+	api := typed.Plain[client.Client](c)
 	out := Cluster{Walk: onNode(api.Node.Trace), Probe: onNode(api.Node.Probe), Routes: api.Routes}
 	var err error
 	if out.Nodes, _, err = api.Nodes(ctx); err != nil {

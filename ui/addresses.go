@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 )
 
@@ -36,7 +36,7 @@ func toAddress(a *shoalv1.Address) addressRow {
 func (s *Server) addresses(w http.ResponseWriter, r *http.Request, _ *session) error {
 	ctx, cancel := context.WithTimeout(r.Context(), askTimeout)
 	defer cancel()
-	all, err := s.cfg.Client.Addresses(ctx)
+	all, err := s.api.Addresses(ctx)
 	if err != nil {
 		return err
 	}

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
 	"golang.org/x/sync/errgroup"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -30,7 +30,7 @@ const (
 // askNodes asks the ready nodes, and passes their answers to took, one at a time. It returns why
 // some answers are missing.
 func askNodes[Q, A any](ctx context.Context, nodes []*shoalv1.NodeInfo, msg *Q,
-	ask func(context.Context, *connect.Request[Q]) (*connect.Response[A], error), took func(*shoalv1.NodeInfo, *A)) (missing []string) {
+	ask func(context.Context, *Q) (*A, error), took func(*shoalv1.NodeInfo, *A)) (missing []string) {
 	var mu sync.Mutex
 	var calls errgroup.Group
 	calls.SetLimit(atOnce)
@@ -43,13 +43,13 @@ func askNodes[Q, A any](ctx context.Context, nodes []*shoalv1.NodeInfo, msg *Q,
 		calls.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, nodeWait)
 			defer cancel()
-			resp, err := ask(ctx, client.ForNode(msg, n.Id))
+			resp, err := ask(rpc.OnNode(ctx, n.Id), msg)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				missing = append(missing, n.Name+": "+prose.Short(client.Message(err)))
 			} else {
-				took(n, resp.Msg)
+				took(n, resp)
 			}
 			return nil
 		})

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
@@ -40,11 +38,11 @@ func (s *Server) audit(w http.ResponseWriter, r *http.Request, ses *session) err
 }
 
 func (s *Server) readAudit(ctx context.Context) (rows []auditRow, keep time.Duration, err error) {
-	resp, err := s.cfg.Client.Control.ListAudit(ctx, connect.NewRequest(&shoalv1.ListAuditRequest{}))
+	resp, err := s.api.Control.ListAudit(ctx, &shoalv1.ListAuditRequest{})
 	if err != nil {
 		return nil, 0, err
 	}
-	for _, e := range slices.Backward(resp.Msg.GetEntries()) {
+	for _, e := range slices.Backward(resp.GetEntries()) {
 		rows = append(rows, auditRow{
 			At: e.GetAtMs(), User: e.GetUser(), Source: e.GetSource(), Via: e.GetVia(), Node: e.GetNode(),
 			Action: e.GetAction(), Object: e.GetObject(), Stack: e.GetStack(), Detail: e.GetDetail(),

@@ -9,9 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/diagnosis/problems"
 	"github.com/shoalnet/shoal/internal/testkit/slowtest"
 	"github.com/shoalnet/shoal/spec"
@@ -80,29 +79,29 @@ func (f *fake) grow() {
 	t.Name, t.Status.Message, t.Status.Health = markup, markup, spec.HealthUnhealthy
 }
 
-func (f *fake) Examine(ctx context.Context, req *connect.Request[shoalv1.DoctorRequest]) (*connect.Response[shoalv1.DoctorResponse], error) {
+func (f *fake) Examine(ctx context.Context, req *shoalv1.DoctorRequest) (*shoalv1.DoctorResponse, error) {
 	return f.Doctor(ctx, req)
 }
 
-func (*fake) Requests(context.Context, *connect.Request[shoalv1.RequestsRequest]) (*connect.Response[shoalv1.RequestsResponse], error) {
-	return connect.NewResponse(&shoalv1.RequestsResponse{Minutes: []*shoalv1.RequestsResponse_Minute{{Age: 59, Accepted: 1}, {Age: 60, Accepted: 1}}}), nil
+func (*fake) Requests(context.Context, *shoalv1.RequestsRequest) (*shoalv1.RequestsResponse, error) {
+	return &shoalv1.RequestsResponse{Minutes: []*shoalv1.RequestsResponse_Minute{{Age: 59, Accepted: 1}, {Age: 60, Accepted: 1}}}, nil
 }
 
-func (*fake) Kernel(context.Context, *connect.Request[shoalv1.KernelRequest]) (*connect.Response[shoalv1.KernelResponse], error) {
-	return connect.NewResponse(&shoalv1.KernelResponse{Servers: []*shoalv1.KernelResponse_Server{{Network: "net", Vip: markup}}}), nil
+func (*fake) Kernel(context.Context, *shoalv1.KernelRequest) (*shoalv1.KernelResponse, error) {
+	return &shoalv1.KernelResponse{Servers: []*shoalv1.KernelResponse_Server{{Network: "net", Vip: markup}}}, nil
 }
 
-func (*fake) Flows(context.Context, *connect.Request[shoalv1.FlowsRequest]) (*connect.Response[shoalv1.FlowsResponse], error) {
-	return connect.NewResponse(&shoalv1.FlowsResponse{Flows: []*shoalv1.Flow{{Network: "net", Src: markup, Server: markup, Connections: 1}}}), nil
+func (*fake) Flows(context.Context, *shoalv1.FlowsRequest) (*shoalv1.FlowsResponse, error) {
+	return &shoalv1.FlowsResponse{Flows: []*shoalv1.Flow{{Network: "net", Src: markup, Server: markup, Connections: 1}}}, nil
 }
 
-func (*fake) Stats(context.Context, *connect.Request[shoalv1.StatsRequest]) (*connect.Response[shoalv1.StatsResponse], error) {
-	return connect.NewResponse(&shoalv1.StatsResponse{Drops: []*shoalv1.StatsResponse_Drop{{Network: markup, Reason: markup, Packets: 1}}}), nil
+func (*fake) Stats(context.Context, *shoalv1.StatsRequest) (*shoalv1.StatsResponse, error) {
+	return &shoalv1.StatsResponse{Drops: []*shoalv1.StatsResponse_Drop{{Network: markup, Reason: markup, Packets: 1}}}, nil
 }
 
-func (*fake) Logs(ctx context.Context, req *connect.Request[shoalv1.LogsRequest], stream *connect.ServerStream[shoalv1.LogsResponse]) error {
+func (*fake) Logs(ctx context.Context, req *shoalv1.LogsRequest, stream rpc.ServerStream[shoalv1.LogsResponse]) error {
 	err := stream.Send(&shoalv1.LogsResponse{Line: []byte(markup + "\xff\n"), AtNs: time.Now().UnixNano()})
-	if req.Msg.Follow {
+	if req.Follow {
 		<-ctx.Done()
 	}
 	return err

@@ -9,6 +9,8 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/typed"
 )
 
 // change is what somebody asks for.
@@ -75,12 +77,12 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request, ses *session) err
 	if err != nil {
 		return err
 	}
-	c := s.cfg.Client
+	c := s.api
 	if s.cfg.As != nil && ses.person == nil {
-		c = s.cfg.As("", "", tokenActor, remoteIP(r))
+		c = typed.Plain[client.Client](s.cfg.As("", "", tokenActor, remoteIP(r)))
 	}
 	if p.node != nil {
-		_, err = c.Control.UpdateNode(ctx, connect.NewRequest(p.node))
+		_, err = c.Control.UpdateNode(ctx, p.node)
 	} else {
 		if p.Version != ch.Version {
 			return connect.NewError(connect.CodeAborted, errors.New("the service was changed by somebody else in the meantime: look at it again"))

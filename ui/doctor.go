@@ -10,7 +10,8 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/problems"
 )
@@ -103,11 +104,11 @@ func (e *examiner) run(ctx context.Context) {
 func (e *examiner) examine(ctx context.Context, p *patient) {
 	ctx, cancel := context.WithTimeout(ctx, examineWait)
 	defer cancel()
-	resp, err := e.c.Node.Examine(ctx, client.ForNode(&shoalv1.DoctorRequest{}, p.id))
+	resp, err := e.c.Node.Examine(rpc.OnNode(ctx, p.id), &shoalv1.DoctorRequest{})
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if p.busy, p.answered, p.checks = false, err == nil, nil; err == nil {
-		p.checks = slices.Clone(client.ByCause(resp.Msg.Checks)[:min(len(resp.Msg.Checks), maxFindings)])
+		p.checks = slices.Clone(client.ByCause(resp.Checks)[:min(len(resp.Checks), maxFindings)])
 	} else if code := connect.CodeOf(err); code == connect.CodeUnavailable || code == connect.CodeDeadlineExceeded {
 		p.checks = []*check{problems.Unreachable}
 	}
@@ -117,11 +118,11 @@ func (e *examiner) examineObjects(ctx context.Context) {
 	for wait := time.Duration(0); sleep.For(ctx, wait); {
 		began := time.Now()
 		callCtx, cancel := context.WithTimeout(ctx, examineWait)
-		resp, err := e.c.Local.Doctor(callCtx, connect.NewRequest(&shoalv1.DoctorRequest{}))
+		resp, err := e.c.Local.Doctor(callCtx, &shoalv1.DoctorRequest{})
 		cancel()
 		if err == nil {
 			e.mu.Lock()
-			e.objects = slices.DeleteFunc(resp.Msg.Checks, func(c *check) bool { return !slices.Contains(objectChecks, c.Name) })
+			e.objects = slices.DeleteFunc(resp.Checks, func(c *check) bool { return !slices.Contains(objectChecks, c.Name) })
 			e.mu.Unlock()
 		}
 		wait = min(max(objectsEvery, objectsShare*time.Since(began)), 2*time.Minute)

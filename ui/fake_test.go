@@ -15,16 +15,16 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/peer"
 )
 
 // fake is an agent of a cluster that a test makes.
 type fake struct {
-	shoalv1connect.UnimplementedControlHandler
-	shoalv1connect.UnimplementedNodeHandler
-	shoalv1connect.UnimplementedLocalHandler
+	rpc.UnimplementedControlHandler
+	rpc.UnimplementedNodeHandler
+	rpc.UnimplementedLocalHandler
 
 	events chan *shoalv1.Event
 	root   string // digest of the cluster's CA
@@ -57,9 +57,9 @@ func newFake(t *testing.T) (*fake, *client.Client) {
 		t.Fatal(err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle(shoalv1connect.NewControlHandler(f, peer.CompressLarge()))
-	mux.Handle(shoalv1connect.NewNodeHandler(f, peer.CompressLarge()))
-	mux.Handle(shoalv1connect.NewLocalHandler(f))
+	mux.Handle(rpc.NewControlHandler(f, peer.CompressLarge()))
+	mux.Handle(rpc.NewNodeHandler(f, peer.CompressLarge()))
+	mux.Handle(rpc.NewLocalHandler(f))
 	p := new(http.Protocols)
 	p.SetUnencryptedHTTP2(true)
 	srv := &http.Server{Handler: mux, Protocols: p}
@@ -75,13 +75,13 @@ func (f *fake) do(fn func()) {
 }
 
 // answer makes a response while the leader is there.
-func answer[T any](f *fake, fn func() *T) (*connect.Response[T], error) {
+func answer[T any](f *fake, fn func() *T) (*T, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.away {
 		return nil, connect.NewError(connect.CodeUnavailable, errors.New("the managers have no leader"))
 	}
-	return connect.NewResponse(fn()), nil
+	return fn(), nil
 }
 
 func copies[T proto.Message](in []T) (out []T) {
@@ -91,26 +91,26 @@ func copies[T proto.Message](in []T) (out []T) {
 	return out
 }
 
-func (f *fake) ShowToken(_ context.Context, _ *connect.Request[shoalv1.ShowTokenRequest]) (*connect.Response[shoalv1.ShowTokenResponse], error) {
+func (f *fake) ShowToken(_ context.Context, _ *shoalv1.ShowTokenRequest) (*shoalv1.ShowTokenResponse, error) {
 	return answer(f, func() *shoalv1.ShowTokenResponse {
 		return &shoalv1.ShowTokenResponse{Token: peer.Token{Digest: f.root, Secret: f.secret}.String()}
 	})
 }
 
-func (f *fake) ListNodes(context.Context, *connect.Request[shoalv1.ListNodesRequest]) (*connect.Response[shoalv1.ListNodesResponse], error) {
+func (f *fake) ListNodes(context.Context, *shoalv1.ListNodesRequest) (*shoalv1.ListNodesResponse, error) {
 	return answer(f, func() *shoalv1.ListNodesResponse { return &shoalv1.ListNodesResponse{Nodes: copies(f.nodes)} })
 }
 
-func (f *fake) ListNetworks(context.Context, *connect.Request[shoalv1.ListNetworksRequest]) (*connect.Response[shoalv1.ListNetworksResponse], error) {
+func (f *fake) ListNetworks(context.Context, *shoalv1.ListNetworksRequest) (*shoalv1.ListNetworksResponse, error) {
 	return answer(f, func() *shoalv1.ListNetworksResponse {
 		return &shoalv1.ListNetworksResponse{Networks: copies(f.networks)}
 	})
 }
 
-func (f *fake) ListServices(_ context.Context, req *connect.Request[shoalv1.ListServicesRequest]) (*connect.Response[shoalv1.ListServicesResponse], error) {
+func (f *fake) ListServices(_ context.Context, req *shoalv1.ListServicesRequest) (*shoalv1.ListServicesResponse, error) {
 	return answer(f, func() *shoalv1.ListServicesResponse {
 		all := slices.Clone(f.services)
-		if refs := req.Msg.Refs; len(refs) > 0 {
+		if refs := req.Refs; len(refs) > 0 {
 			all = slices.DeleteFunc(all, func(s *shoalv1.Service) bool {
 				return !slices.Contains(refs, s.Id) && !slices.Contains(refs, s.Spec.Name)
 			})
@@ -119,12 +119,12 @@ func (f *fake) ListServices(_ context.Context, req *connect.Request[shoalv1.List
 	})
 }
 
-func (f *fake) ListTasks(_ context.Context, req *connect.Request[shoalv1.ListTasksRequest]) (*connect.Response[shoalv1.ListTasksResponse], error) {
+func (f *fake) ListTasks(_ context.Context, req *shoalv1.ListTasksRequest) (*shoalv1.ListTasksResponse, error) {
 	return answer(f, func() *shoalv1.ListTasksResponse {
 		all := slices.Clone(f.tasks)
-		if s := req.Msg.Service; s != "" {
+		if s := req.Service; s != "" {
 			all = slices.DeleteFunc(all, func(t *shoalv1.Task) bool { return t.Service != s })
-		} else if refs := req.Msg.Refs; len(refs) > 0 {
+		} else if refs := req.Refs; len(refs) > 0 {
 			all = slices.DeleteFunc(all, func(t *shoalv1.Task) bool { return !slices.Contains(refs, t.Id) })
 		} else {
 			f.lists = append(f.lists, time.Now())
@@ -133,11 +133,11 @@ func (f *fake) ListTasks(_ context.Context, req *connect.Request[shoalv1.ListTas
 	})
 }
 
-func (f *fake) Watch(_ context.Context, req *connect.Request[shoalv1.WatchRequest], stream *connect.ServerStream[shoalv1.WatchResponse]) error {
+func (f *fake) Watch(_ context.Context, req *shoalv1.WatchRequest, stream rpc.ServerStream[shoalv1.WatchResponse]) error {
 	f.mu.Lock()
 	out := &shoalv1.WatchResponse{}
 	for _, s := range f.services {
-		if slices.Contains(req.Msg.Services, s.Id) || slices.Contains(req.Msg.Services, s.Spec.Name) {
+		if slices.Contains(req.Services, s.Id) || slices.Contains(req.Services, s.Spec.Name) {
 			out.Services = append(out.Services, proto.CloneOf(s))
 			for _, t := range f.tasks {
 				if t.Service == s.Id {
@@ -147,7 +147,7 @@ func (f *fake) Watch(_ context.Context, req *connect.Request[shoalv1.WatchReques
 		}
 	}
 	for _, t := range f.tasks {
-		if slices.Contains(req.Msg.Tasks, t.Id) {
+		if slices.Contains(req.Tasks, t.Id) {
 			out.Tasks = append(out.Tasks, proto.CloneOf(t))
 		}
 	}
@@ -155,7 +155,7 @@ func (f *fake) Watch(_ context.Context, req *connect.Request[shoalv1.WatchReques
 	return stream.Send(out)
 }
 
-func (f *fake) Events(ctx context.Context, _ *connect.Request[shoalv1.EventsRequest], stream *connect.ServerStream[shoalv1.Event]) error {
+func (f *fake) Events(ctx context.Context, _ *shoalv1.EventsRequest, stream rpc.ServerStream[shoalv1.Event]) error {
 	if err := stream.Send(nil); err != nil {
 		return err
 	}
@@ -171,26 +171,26 @@ func (f *fake) Events(ctx context.Context, _ *connect.Request[shoalv1.EventsRequ
 	}
 }
 
-func (f *fake) UpdateService(_ context.Context, req *connect.Request[shoalv1.UpdateServiceRequest]) (*connect.Response[shoalv1.UpdateServiceResponse], error) {
+func (f *fake) UpdateService(_ context.Context, req *shoalv1.UpdateServiceRequest) (*shoalv1.UpdateServiceResponse, error) {
 	return answer(f, func() *shoalv1.UpdateServiceResponse {
-		f.updates = append(f.updates, proto.CloneOf(req.Msg))
+		f.updates = append(f.updates, proto.CloneOf(req))
 		return &shoalv1.UpdateServiceResponse{Service: proto.CloneOf(f.services[0])}
 	})
 }
 
-func (f *fake) UpdateNode(_ context.Context, req *connect.Request[shoalv1.UpdateNodeRequest]) (*connect.Response[shoalv1.UpdateNodeResponse], error) {
+func (f *fake) UpdateNode(_ context.Context, req *shoalv1.UpdateNodeRequest) (*shoalv1.UpdateNodeResponse, error) {
 	return answer(f, func() *shoalv1.UpdateNodeResponse {
-		f.drained = append(f.drained, proto.CloneOf(req.Msg))
+		f.drained = append(f.drained, proto.CloneOf(req))
 		return &shoalv1.UpdateNodeResponse{Node: proto.CloneOf(f.nodes[0])}
 	})
 }
 
-func (f *fake) Info(context.Context, *connect.Request[shoalv1.InfoRequest]) (*connect.Response[shoalv1.InfoResponse], error) {
-	return connect.NewResponse(&shoalv1.InfoResponse{Cluster: "c", Version: "v1", Node: &shoalv1.NodeInfo{Id: "n1", Name: "node1", Role: "manager"}}), nil
+func (f *fake) Info(context.Context, *shoalv1.InfoRequest) (*shoalv1.InfoResponse, error) {
+	return &shoalv1.InfoResponse{Cluster: "c", Version: "v1", Node: &shoalv1.NodeInfo{Id: "n1", Name: "node1", Role: "manager"}}, nil
 }
 
-func (f *fake) Doctor(context.Context, *connect.Request[shoalv1.DoctorRequest]) (*connect.Response[shoalv1.DoctorResponse], error) {
+func (f *fake) Doctor(context.Context, *shoalv1.DoctorRequest) (*shoalv1.DoctorResponse, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return connect.NewResponse(&shoalv1.DoctorResponse{Checks: copies(f.checks)}), nil
+	return &shoalv1.DoctorResponse{Checks: copies(f.checks)}, nil
 }

@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
@@ -111,7 +111,7 @@ type eventRow struct {
 func (f *feed) listen(ctx context.Context) {
 	since, n := time.Now().Add(-time.Hour).UnixMilli(), 0
 	for wait := time.Duration(0); sleep.For(ctx, wait); wait = time.Second {
-		stream, err := f.c.Control.Events(ctx, connect.NewRequest(&shoalv1.EventsRequest{SinceMs: since}))
+		stream, err := f.c.Control.Events(ctx, &shoalv1.EventsRequest{SinceMs: since})
 		if err != nil {
 			continue // another leader is about to come
 		}
@@ -189,11 +189,11 @@ func (f *feed) readNodes(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	if f.self == nil {
-		info, err := f.c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+		info, err := f.c.Local.Info(ctx, &shoalv1.InfoRequest{})
 		if err != nil {
 			return err
 		}
-		self := info.Msg.GetNode()
+		self := info.GetNode()
 		f.self = map[string]string{self.GetId(): self.GetName()}
 		f.doctor.admit(f.self)
 		f.put(key{kindMeta, "cluster"}, map[string]string{"node": self.GetName()})

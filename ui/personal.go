@@ -37,17 +37,17 @@ type person struct {
 func (s *Server) checkPersonal(ctx context.Context, token string) (*shoalv1.CheckPageTokenResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeWait)
 	defer cancel()
-	req := connect.NewRequest(&shoalv1.CheckPageTokenRequest{Token: token})
-	resp, err := s.cfg.Client.Control.CheckPageToken(ctx, req)
+	req := &shoalv1.CheckPageTokenRequest{Token: token}
+	resp, err := s.api.Control.CheckPageToken(ctx, req)
 	switch code := connect.CodeOf(err); {
 	case code == connect.CodePermissionDenied, code == connect.CodeUnauthenticated:
 		return nil, errPersonal
 	case err != nil:
 		return nil, err
-	case resp.Msg.GetUser().GetId() == "": // Config.As would give full rights
+	case resp.GetUser().GetId() == "": // Config.As would give full rights
 		return nil, errPersonal
 	}
-	return resp.Msg, nil
+	return resp, nil
 }
 
 // enterPerson signs in with a personal token.

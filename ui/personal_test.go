@@ -17,25 +17,21 @@ import (
 
 const annsToken = personalPrefix + "ann"
 
-func (f *fake) CheckPageToken(
-	_ context.Context, req *connect.Request[shoalv1.CheckPageTokenRequest],
-) (*connect.Response[shoalv1.CheckPageTokenResponse], error) {
+func (f *fake) CheckPageToken(_ context.Context, req *shoalv1.CheckPageTokenRequest) (*shoalv1.CheckPageTokenResponse, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.role == "" || req.Msg.GetToken() != annsToken {
+	if f.role == "" || req.GetToken() != annsToken {
 		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("wrong token"))
 	}
 	user := &shoalv1.User{Id: "u1", Name: "ann", Role: f.role, Stacks: []string{"shop"}}
-	return connect.NewResponse(&shoalv1.CheckPageTokenResponse{User: user, Key: "k1"}), nil
+	return &shoalv1.CheckPageTokenResponse{User: user, Key: "k1"}, nil
 }
 
-func (f *fake) ListAudit(
-	context.Context, *connect.Request[shoalv1.ListAuditRequest],
-) (*connect.Response[shoalv1.ListAuditResponse], error) {
-	return connect.NewResponse(&shoalv1.ListAuditResponse{Entries: []*shoalv1.AuditEntry{
+func (f *fake) ListAudit(context.Context, *shoalv1.ListAuditRequest) (*shoalv1.ListAuditResponse, error) {
+	return &shoalv1.ListAuditResponse{Entries: []*shoalv1.AuditEntry{
 		{AtMs: 1, User: "bob", Action: "service update", Object: markup, Result: spec.AuditRefused, Reason: markup},
 		{AtMs: 2, User: "ann", Via: "page", Action: "service update", Object: "web", Result: spec.AuditOK},
-	}}), nil
+	}}, nil
 }
 
 func TestPersonalSessionUsesItsOwnClient(t *testing.T) {

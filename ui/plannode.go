@@ -10,7 +10,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/problems"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/spec"
@@ -21,7 +21,7 @@ var availabilities = map[string]string{"drain": spec.AvailabilityDrain, "activat
 
 // planNode works out a change of a node's availability.
 func (s *Server) planNode(ctx context.Context, id, to string) (*plan, error) {
-	c := s.cfg.Client
+	c := s.api
 	nodes, _, err := c.Nodes(ctx)
 	if err != nil {
 		return nil, err

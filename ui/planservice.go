@@ -6,13 +6,12 @@ import (
 	"fmt"
 	"strings"
 
-	"connectrpc.com/connect"
 	shellquote "github.com/kballard/go-shellquote"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -40,7 +39,7 @@ func (s *Server) planService(ctx context.Context, ch change) (*plan, error) {
 	case "promote":
 		return p, p.promote(svc)
 	case "update":
-		return p, p.update(ctx, s.cfg.Client, svc, ch)
+		return p, p.update(ctx, s.api, svc, ch)
 	}
 	return nil, bad("%q is no change of a service", ch.Action)
 }
@@ -125,15 +124,15 @@ func (p *plan) update(ctx context.Context, c *client.Client, svc *shoalv1.Servic
 func (p *plan) pin(ctx context.Context, c *client.Client, svc *shoalv1.Service, image, auth string) string {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout/2)
 	defer cancel()
-	resp, err := c.Node.ImageResolve(ctx, connect.NewRequest(&shoalv1.ImageResolveRequest{Image: image, Auth: auth}))
+	resp, err := c.Node.ImageResolve(ctx, &shoalv1.ImageResolveRequest{Image: image, Auth: auth})
 	if err != nil {
 		p.Warnings = append(p.Warnings, "The image can't be looked up, so it may not exist or differ between nodes: "+prose.Short(client.Message(err)))
 		return image
 	}
-	if p.Image = resp.Msg.Ref; c.KeepsImage(ctx, svc, resp.Msg) {
+	if p.Image = resp.Ref; c.KeepsImage(ctx, svc, resp) {
 		p.Image = svc.Spec.Task.Container.Image
-		p.Warnings = append(p.Warnings, "The image can't be looked up, so the service keeps the one that it has: "+prose.Short(resp.Msg.RegistryError))
-	} else if why := resp.Msg.GetRegistryError(); why != "" {
+		p.Warnings = append(p.Warnings, "The image can't be looked up, so the service keeps the one that it has: "+prose.Short(resp.RegistryError))
+	} else if why := resp.GetRegistryError(); why != "" {
 		p.Warnings = append(p.Warnings, "The image can't be looked up, so the cluster's copy is used, which may be out of date: "+prose.Short(why))
 	}
 	return p.Image

@@ -51,11 +51,11 @@ func (s *Server) followUser(ses *session) {
 func (s *Server) readLogin(ctx context.Context) (struct{}, time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, recheckUser)
 	defer cancel()
-	resp, err := s.cfg.Client.Control.ShowLogin(ctx, connect.NewRequest(&shoalv1.ShowLoginRequest{}))
+	resp, err := s.api.Control.ShowLogin(ctx, &shoalv1.ShowLoginRequest{})
 	if err != nil {
 		return struct{}{}, alive, nil
 	}
-	if s.user.Store(resp.Msg.GetUser()); resp.Msg.GetUser() == nil {
+	if s.user.Store(resp.GetUser()); resp.GetUser() == nil {
 		return struct{}{}, sessionLife, nil // a node's socket stays one
 	}
 	return struct{}{}, recheckUser, nil

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
@@ -63,13 +61,13 @@ func (s *Server) routes(w http.ResponseWriter, r *http.Request, _ *session) erro
 
 // readRoutes lists the routes of a service, or all routes, and says how long to keep the list.
 func (s *Server) readRoutes(ctx context.Context, service string) (*routeList, time.Duration, error) {
-	c, out := s.cfg.Client, &routeList{}
-	listed, err := c.Control.ListRoutes(ctx, connect.NewRequest(&shoalv1.ListRoutesRequest{Service: service}))
-	if err != nil || len(listed.Msg.GetRoutes()) == 0 {
+	c, out := s.api, &routeList{}
+	listed, err := c.Control.ListRoutes(ctx, &shoalv1.ListRoutesRequest{Service: service})
+	if err != nil || len(listed.GetRoutes()) == 0 {
 		return out, 0, err
 	}
 	byURL := map[string]*routeRow{}
-	for _, info := range listed.Msg.GetRoutes() {
+	for _, info := range listed.GetRoutes() {
 		row := toRoute(info)
 		out.Routes, byURL[strings.TrimPrefix(row.URL, "https://")] = append(out.Routes, row), row
 	}
@@ -78,7 +76,7 @@ func (s *Server) readRoutes(ctx context.Context, service string) (*routeList, ti
 		return nil, 0, err
 	}
 	nodes = slices.DeleteFunc(nodes, func(n *shoalv1.NodeInfo) bool {
-		return !slices.Contains(listed.Msg.GetNodes(), n.GetName())
+		return !slices.Contains(listed.GetNodes(), n.GetName())
 	})
 	out.Missing = askNodes(ctx, nodes, &shoalv1.RouteStatsRequest{Service: service}, c.Node.RouteStats,
 		func(_ *shoalv1.NodeInfo, stats *shoalv1.RouteStatsResponse) {

@@ -5,15 +5,11 @@ import (
 	"maps"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
 // ListRoutes gives the first service one route, which the first two nodes serve.
-func (f *fake) ListRoutes(
-	context.Context, *connect.Request[shoalv1.ListRoutesRequest],
-) (*connect.Response[shoalv1.ListRoutesResponse], error) {
+func (f *fake) ListRoutes(context.Context, *shoalv1.ListRoutesRequest) (*shoalv1.ListRoutesResponse, error) {
 	return answer(f, func() *shoalv1.ListRoutesResponse {
 		return &shoalv1.ListRoutesResponse{
 			Nodes: []string{f.nodes[0].GetName(), f.nodes[1].GetName()},
@@ -25,9 +21,7 @@ func (f *fake) ListRoutes(
 	})
 }
 
-func (f *fake) RouteStats(
-	context.Context, *connect.Request[shoalv1.RouteStatsRequest],
-) (*connect.Response[shoalv1.RouteStatsResponse], error) {
+func (f *fake) RouteStats(context.Context, *shoalv1.RouteStatsRequest) (*shoalv1.RouteStatsResponse, error) {
 	return answer(f, func() *shoalv1.RouteStatsResponse {
 		return &shoalv1.RouteStatsResponse{LatencyBoundsUs: []uint64{1000, 5000}, Routes: []*shoalv1.RouteStatsResponse_Route{
 			{
@@ -39,9 +33,7 @@ func (f *fake) RouteStats(
 	})
 }
 
-func (f *fake) ListAddresses(
-	context.Context, *connect.Request[shoalv1.ListAddressesRequest],
-) (*connect.Response[shoalv1.ListAddressesResponse], error) {
+func (f *fake) ListAddresses(context.Context, *shoalv1.ListAddressesRequest) (*shoalv1.ListAddressesResponse, error) {
 	return answer(f, func() *shoalv1.ListAddressesResponse {
 		status := &shoalv1.AddressStatus{Obstacles: []*shoalv1.AddressStatus_Obstacle{{Node: "node1", Why: markup}}}
 		return &shoalv1.ListAddressesResponse{

@@ -23,7 +23,9 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	public "github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/typed"
 )
 
 const (
@@ -39,10 +41,10 @@ var dist embed.FS
 
 // Config is what a Server needs.
 type Config struct {
-	Client *client.Client
+	Client *public.Client
 	// As returns a client that acts as a user, by the IDs of the user and of a key. Without a user it has
 	// full rights, and the audit log has its calls under name. nil: Client makes all calls.
-	As func(user, key, name, source string) *client.Client
+	As func(user, key, name, source string) *public.Client
 	// Hosts are the names by which browsers reach the page, besides addresses and localhost. Without
 	// TLS, others are rejected: a page elsewhere could give its own name this server's address.
 	Hosts []string
@@ -53,6 +55,7 @@ type Config struct {
 // Server serves the page. Create it with [New], and end it with Close.
 type Server struct {
 	cfg      Config
+	api      *client.Client // cfg.Client with plain messages
 	sessions *sessions
 	mux      *http.ServeMux
 	streams  chan struct{}
@@ -84,7 +87,7 @@ func New(cfg Config) *Server {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{cfg: cfg, streams: make(chan struct{}, maxStreams), mux: http.NewServeMux()}
+	s := &Server{cfg: cfg, api: typed.Plain[client.Client](cfg.Client), streams: make(chan struct{}, maxStreams), mux: http.NewServeMux()}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.sessions = newSessions(func(ctx context.Context, scope Scope) (string, error) {
 		ctx, cancel := context.WithTimeout(ctx, nodeWait)

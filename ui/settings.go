@@ -11,7 +11,7 @@ import (
 	shellquote "github.com/kballard/go-shellquote"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 )
 

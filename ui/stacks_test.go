@@ -5,23 +5,20 @@ import (
 	"errors"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // ListBlobs has one secret and one config of the stack shop, and one of each without a stack.
-func (*fake) ListBlobs(
-	_ context.Context, req *connect.Request[shoalv1.ListBlobsRequest],
-) (*connect.Response[shoalv1.ListBlobsResponse], error) {
-	if req.Header().Get(api.WithoutDataHeader) == "" {
+func (*fake) ListBlobs(ctx context.Context, req *shoalv1.ListBlobsRequest) (*shoalv1.ListBlobsResponse, error) {
+	if rpc.Incoming(ctx).Get(api.WithoutDataHeader) == "" {
 		return nil, errors.New("the page asked for the data")
 	}
-	return connect.NewResponse(&shoalv1.ListBlobsResponse{Blobs: []*shoalv1.Blob{
-		{Name: "shop_" + req.Msg.GetKind(), Labels: map[string]string{spec.LabelOwner: "shop"}}, {Name: "other"},
-	}}), nil
+	return &shoalv1.ListBlobsResponse{Blobs: []*shoalv1.Blob{
+		{Name: "shop_" + req.GetKind(), Labels: map[string]string{spec.LabelOwner: "shop"}}, {Name: "other"},
+	}}, nil
 }
 
 func TestStacksHaveTheirObjects(t *testing.T) {

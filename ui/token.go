@@ -9,10 +9,10 @@ import (
 	"fmt"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	public "github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -32,15 +32,15 @@ var scopes = []Scope{Full, ReadOnly}
 const tokenPrefix = "SHOAL-UI-"
 
 // CheckManager returns an error that says what to do if the client's node is no manager.
-func CheckManager(ctx context.Context, c *client.Client) error {
-	info, err := c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+func CheckManager(ctx context.Context, c *public.Client) error {
+	info, err := typed.Plain[client.Client](c).Local.Info(ctx, &shoalv1.InfoRequest{})
 	switch {
 	case err != nil:
 		return err
-	case info.Msg.Cluster == "":
+	case info.Cluster == "":
 		return errors.New("this node is in no cluster: run 'shoal init' to create one, or 'shoal join' to join one")
-	case info.Msg.GetNode().GetRole() != spec.RoleManager:
-		return fmt.Errorf("node %s is a worker, and only managers know the whole cluster: open the page on a manager", info.Msg.GetNode().GetName())
+	case info.GetNode().GetRole() != spec.RoleManager:
+		return fmt.Errorf("node %s is a worker, and only managers know the whole cluster: open the page on a manager", info.GetNode().GetName())
 	}
 	return nil
 }
@@ -48,12 +48,12 @@ func CheckManager(ctx context.Context, c *client.Client) error {
 // Token returns the token with which people sign in to the page. It derives from the secret of the
 // managers' join token, so every manager knows it, and 'shoal token rotate manager' replaces it.
 // The secret can't be computed from it.
-func Token(ctx context.Context, c *client.Client, scope Scope) (string, error) {
-	resp, err := c.Control.ShowToken(ctx, connect.NewRequest(&shoalv1.ShowTokenRequest{Role: spec.RoleManager}))
+func Token(ctx context.Context, c *public.Client, scope Scope) (string, error) {
+	resp, err := typed.Plain[client.Client](c).Control.ShowToken(ctx, &shoalv1.ShowTokenRequest{Role: spec.RoleManager})
 	if err != nil {
 		return "", err
 	}
-	t, err := peer.ParseToken(resp.Msg.Token)
+	t, err := peer.ParseToken(resp.Token)
 	if err != nil {
 		return "", fmt.Errorf("the managers' join token: %w", err)
 	}

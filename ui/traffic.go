@@ -60,8 +60,8 @@ func (s *Server) traffic(w http.ResponseWriter, r *http.Request, _ *session) err
 }
 
 func (s *Server) readTraffic(ctx context.Context) (*traffic, time.Duration, error) {
-	c := s.cfg.Client
-	cl, err := trace.Read(ctx, c)
+	c := s.api
+	cl, err := trace.Read(ctx, s.cfg.Client)
 	if err != nil {
 		return nil, 0, err
 	}

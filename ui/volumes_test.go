@@ -4,14 +4,13 @@ import (
 	"context"
 	"testing"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/spec"
 )
 
-func (f *fake) ListVolumes(context.Context, *connect.Request[shoalv1.ListVolumesRequest]) (*connect.Response[shoalv1.ListVolumesResponse], error) {
+func (f *fake) ListVolumes(context.Context, *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error) {
 	return answer(f, func() *shoalv1.ListVolumesResponse { return proto.CloneOf(&f.volumes) })
 }
 

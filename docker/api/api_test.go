@@ -17,9 +17,9 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // ask sends a request to a server whose agent does not answer.
@@ -178,12 +178,12 @@ func TestSilentRegistry(t *testing.T) {
 
 // fakeImages is a node with images.
 type fakeImages struct {
-	shoalv1connect.UnimplementedNodeHandler
+	rpc.UnimplementedNodeHandler
 	images []*shoalv1.Image
 }
 
-func (f fakeImages) ImageList(context.Context, *connect.Request[shoalv1.ImageListRequest]) (*connect.Response[shoalv1.ImageListResponse], error) {
-	return connect.NewResponse(&shoalv1.ImageListResponse{Images: f.images}), nil
+func (f fakeImages) ImageList(context.Context, *shoalv1.ImageListRequest) (*shoalv1.ImageListResponse, error) {
+	return &shoalv1.ImageListResponse{Images: f.images}, nil
 }
 
 // Images are named by the beginning of their ID, too, unless one has that name.
@@ -191,7 +191,7 @@ func TestImageIDs(t *testing.T) {
 	id := func(begin string) string { return begin + strings.Repeat("0", 64-len(begin)) }
 	images := []*shoalv1.Image{{Name: "a:1", Digest: "sha256:" + id("abcd12")}, {Name: "a:2", Digest: "sha256:" + id("abcd12")}, {Name: "b:1", Digest: "sha256:" + id("abcd34")}, {Name: "beef:latest", Digest: "sha256:" + id("77")}}
 	mux := http.NewServeMux()
-	mux.Handle(shoalv1connect.NewNodeHandler(fakeImages{images: images}))
+	mux.Handle(rpc.NewNodeHandler(fakeImages{images: images}))
 	socket := filepath.Join(t.TempDir(), "s")
 	ln, err := net.Listen("unix", socket)
 	if err != nil {

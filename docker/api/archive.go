@@ -16,10 +16,10 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/msgio"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
-	"github.com/shoalnet/shoal/peer"
 )
 
 // archive copies files of a container: HEAD tells what a path is, GET sends it as a tar
@@ -57,8 +57,7 @@ func (s *Server) archive(w http.ResponseWriter, r *http.Request) error {
 // copying begins a copy on a task's node. It ends with the context.
 func (s *Server) copying(ctx context.Context, t *shoalv1.Task, start *shoalv1.CopyRequest_Start) (*copied, error) {
 	start.Task = t.Id
-	stream := s.c.Node.Copy(ctx)
-	stream.RequestHeader().Set(peer.NodeHeader, t.Node)
+	stream := s.c.Node.Copy(rpc.OnNode(ctx, t.Node))
 	if err := stream.Send(&shoalv1.CopyRequest{Msg: &shoalv1.CopyRequest_Start_{Start: start}}); err != nil && !errors.Is(err, io.EOF) {
 		return nil, s.c.Explain(err)
 	}

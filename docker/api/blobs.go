@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/swarm"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -26,17 +25,17 @@ var (
 )
 
 func (s *Server) blobs(ctx context.Context, k blobKind, refs ...string) ([]*shoalv1.Blob, error) {
-	resp, err := s.c.Control.ListBlobs(ctx, connect.NewRequest(&shoalv1.ListBlobsRequest{Kind: string(k.kind), Refs: refs}))
+	resp, err := s.c.Control.ListBlobs(ctx, &shoalv1.ListBlobsRequest{Kind: string(k.kind), Refs: refs})
 	if err != nil {
 		if len(refs) > 0 {
 			err = absent(err, "%s %s not found", k.kind, refs[0])
 		}
 		return nil, err
 	}
-	if len(refs) == 1 && len(resp.Msg.Blobs) != 1 {
+	if len(refs) == 1 && len(resp.Blobs) != 1 {
 		return nil, status(http.StatusNotFound, "%s %s not found", k.kind, refs[0])
 	}
-	return resp.Msg.Blobs, nil
+	return resp.Blobs, nil
 }
 
 func (s *Server) blobList(k blobKind) handler {
@@ -90,11 +89,11 @@ func (s *Server) blobCreate(k blobKind) handler {
 		if in.Templating != nil {
 			b.Templating = in.Templating.Name
 		}
-		resp, err := s.c.Control.CreateBlob(r.Context(), connect.NewRequest(&shoalv1.CreateBlobRequest{Blob: b}))
+		resp, err := s.c.Control.CreateBlob(r.Context(), &shoalv1.CreateBlobRequest{Blob: b})
 		if err != nil {
 			return taken(err, string(k.kind), b.Name)
 		}
-		return answer(w, http.StatusCreated, map[string]string{"ID": resp.Msg.Blob.Id})
+		return answer(w, http.StatusCreated, map[string]string{"ID": resp.Blob.Id})
 	}
 }
 
@@ -116,7 +115,7 @@ func (s *Server) blobUpdate(k blobKind) handler {
 		if in.Name != "" && in.Name != list[0].Name {
 			return status(http.StatusBadRequest, "only updates to Labels are allowed")
 		}
-		_, err = s.c.Control.UpdateBlob(r.Context(), connect.NewRequest(&shoalv1.UpdateBlobRequest{Kind: string(k.kind), Ref: list[0].Id, Labels: in.Labels, Data: in.Data}))
+		_, err = s.c.Control.UpdateBlob(r.Context(), &shoalv1.UpdateBlobRequest{Kind: string(k.kind), Ref: list[0].Id, Labels: in.Labels, Data: in.Data})
 		if err != nil {
 			return err
 		}
@@ -131,7 +130,7 @@ func (s *Server) blobRemove(k blobKind) handler {
 		if err != nil {
 			return err
 		}
-		if _, err := s.c.Control.RemoveBlob(r.Context(), connect.NewRequest(&shoalv1.RemoveBlobRequest{Kind: string(k.kind), Ref: list[0].Id})); err != nil {
+		if _, err := s.c.Control.RemoveBlob(r.Context(), &shoalv1.RemoveBlobRequest{Kind: string(k.kind), Ref: list[0].Id}); err != nil {
 			return err
 		}
 		w.WriteHeader(http.StatusNoContent)

@@ -13,9 +13,9 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/msgio"
 )
 
@@ -35,7 +35,7 @@ func (s *Server) pause(w http.ResponseWriter, r *http.Request, freeze bool) erro
 	case !t.Runs():
 		return notRunning(t)
 	}
-	if _, err := s.c.Node.Pause(r.Context(), client.ForNode(&shoalv1.PauseRequest{Task: t.Id, Resume: !freeze}, t.Node)); err != nil {
+	if _, err := s.c.Node.Pause(rpc.OnNode(r.Context(), t.Node), &shoalv1.PauseRequest{Task: t.Id, Resume: !freeze}); err != nil {
 		if connect.CodeOf(err) == connect.CodeAlreadyExists {
 			return status(http.StatusConflict, "Container %s is %s paused", t.Id, map[bool]string{true: "already", false: "not"}[freeze])
 		}
@@ -73,7 +73,7 @@ func (s *Server) containerUpdate(w http.ResponseWriter, r *http.Request) error {
 		if limits == had.Spec.Resources || !t.Runs() {
 			return nil
 		}
-		_, err := s.c.Node.Limit(ctx, client.ForNode(&shoalv1.LimitRequest{Task: t.Id, Resources: l}, t.Node))
+		_, err := s.c.Node.Limit(rpc.OnNode(ctx, t.Node), &shoalv1.LimitRequest{Task: t.Id, Resources: l})
 		return err
 	}
 	all := api.Resources(limits)
@@ -106,7 +106,7 @@ func (s *Server) containerChanges(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	out := []container.FilesystemChange{}
-	stream, err := s.c.Node.Changes(r.Context(), client.ForNode(&shoalv1.ChangesRequest{Task: t.Id}, t.Node))
+	stream, err := s.c.Node.Changes(rpc.OnNode(r.Context(), t.Node), &shoalv1.ChangesRequest{Task: t.Id})
 	if err != nil {
 		return s.c.Explain(err)
 	}
@@ -127,7 +127,7 @@ func (s *Server) containerExport(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	stream, err := s.c.Node.Export(r.Context(), client.ForNode(&shoalv1.ExportRequest{Task: t.Id}, t.Node))
+	stream, err := s.c.Node.Export(rpc.OnNode(r.Context(), t.Node), &shoalv1.ExportRequest{Task: t.Id})
 	if err != nil {
 		return s.c.Explain(err)
 	}
@@ -141,7 +141,7 @@ func (s *Server) containerExport(w http.ResponseWriter, r *http.Request) error {
 func sendArchive[T any, M interface {
 	*T
 	GetData() []byte
-}](s *Server, w http.ResponseWriter, stream *connect.ServerStreamForClient[T]) error {
+}](s *Server, w http.ResponseWriter, stream rpc.ServerStreamForClient[T]) error {
 	archive := &msgio.Reader{Next: func() ([]byte, error) {
 		switch {
 		case stream.Receive():
@@ -187,8 +187,8 @@ func (s *Server) commit(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var base struct{ Config image.DockerOCIImageConfig }
-	if i, err := s.c.Node.ImageInspect(ctx, connect.NewRequest(&shoalv1.ImageInspectRequest{Image: had.Spec.Image})); err == nil {
-		if err := json.Unmarshal(i.Msg.Config, &base); err != nil {
+	if i, err := s.c.Node.ImageInspect(ctx, &shoalv1.ImageInspectRequest{Image: had.Spec.Image}); err == nil {
+		if err := json.Unmarshal(i.Config, &base); err != nil {
 			return fmt.Errorf("configuration of image %s: %w", had.Spec.Image, err)
 		}
 	}
@@ -201,10 +201,10 @@ func (s *Server) commit(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	pause := r.FormValue("pause") == "" || flag(r, "pause")
-	resp, err := s.c.Node.Commit(ctx, connect.NewRequest(&shoalv1.CommitRequest{Task: t.Id, Image: name, Config: text, Author: r.FormValue("author"), Comment: r.FormValue("comment"), Pause: pause}))
+	resp, err := s.c.Node.Commit(ctx, &shoalv1.CommitRequest{Task: t.Id, Image: name, Config: text, Author: r.FormValue("author"), Comment: r.FormValue("comment"), Pause: pause})
 	if err != nil {
 		return err
 	}
-	s.record(ctx, t, "commit", "comment", r.FormValue("comment"), "imageID", resp.Msg.GetDigest(), "imageRef", name)
-	return answer(w, http.StatusCreated, container.CommitResponse{ID: resp.Msg.Digest})
+	s.record(ctx, t, "commit", "comment", r.FormValue("comment"), "imageID", resp.GetDigest(), "imageRef", name)
+	return answer(w, http.StatusCreated, container.CommitResponse{ID: resp.Digest})
 }

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/network"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -69,7 +68,7 @@ func (s *Server) networkConnect(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	req.Amend = c.Task != nil && c.Rests() && len(req.Aliases)+len(req.Addrs)+len(req.Links)+len(req.Mac) > 0 &&
 		slices.ContainsFunc(c.GetAttachments(), func(a *shoalv1.Attachment) bool { return a.GetNetwork() == n.GetId() })
-	resp, err := e.Control.ConnectNetwork(ctx, connect.NewRequest(req))
+	resp, err := e.Control.ConnectNetwork(ctx, req)
 	switch {
 	case isStatus(err, http.StatusConflict) && c.Task != nil && !c.Runs(): // Docker takes that for done
 	case isStatus(err, http.StatusConflict):
@@ -77,7 +76,7 @@ func (s *Server) networkConnect(w http.ResponseWriter, r *http.Request) error {
 	case err != nil:
 		return err
 	default:
-		if err := e.AwaitConnected(ctx, n.GetId(), resp.Msg); err != nil {
+		if err := e.AwaitConnected(ctx, n.GetId(), resp); err != nil {
 			return err
 		}
 	}
@@ -124,9 +123,9 @@ func (s *Server) networkDisconnect(w http.ResponseWriter, r *http.Request) error
 		req.Target = c.GetId()
 	}
 	ctx := r.Context()
-	resp, err := e.Control.DisconnectNetwork(ctx, connect.NewRequest(req))
+	resp, err := e.Control.DisconnectNetwork(ctx, req)
 	if err == nil {
-		err = e.AwaitDisconnected(ctx, n.GetId(), resp.Msg)
+		err = e.AwaitDisconnected(ctx, n.GetId(), resp)
 	}
 	if err != nil {
 		return err

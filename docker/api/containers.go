@@ -11,9 +11,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 func (s *Server) containerList(w http.ResponseWriter, r *http.Request) error {
@@ -77,9 +77,9 @@ func (s *Server) containerInspect(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	if d.Image == "" && c.Image() != "" {
-		i, err := s.c.Node.ImageInspect(ctx, client.ForNode(&shoalv1.ImageInspectRequest{Image: c.Image()}, c.GetNode()))
+		i, err := s.c.Node.ImageInspect(rpc.OnNode(ctx, c.GetNode()), &shoalv1.ImageInspectRequest{Image: c.Image()})
 		if err == nil {
-			d.Image = i.Msg.GetImage().GetDigest()
+			d.Image = i.GetImage().GetDigest()
 		}
 	}
 	if flag(r, "size") {
@@ -98,11 +98,11 @@ func (s *Server) containerInspect(w http.ResponseWriter, r *http.Request) error 
 // ownSize returns the bytes that a container has beyond its image's; 0 if its node doesn't tell.
 func (s *Server) ownSize(ctx context.Context, c containers.Container) int64 {
 	req := &shoalv1.LocalTasksRequest{Ref: c.GetId(), Size: true}
-	resp, err := s.c.Node.LocalTasks(ctx, client.ForNode(req, c.GetNode()))
+	resp, err := s.c.Node.LocalTasks(rpc.OnNode(ctx, c.GetNode()), req)
 	if err != nil {
 		return 0
 	}
-	now, _ := containers.Exactly(containers.Of(resp.Msg), c.GetId())
+	now, _ := containers.Exactly(containers.Of(resp), c.GetId())
 	return now.Life.GetSize()
 }
 
@@ -114,12 +114,12 @@ func (s *Server) containerTop(w http.ResponseWriter, r *http.Request) error {
 	if !t.Runs() {
 		return notRunning(t)
 	}
-	resp, err := s.c.Node.Top(r.Context(), client.ForNode(&shoalv1.TopRequest{Task: t.Id, Args: strings.Fields(r.FormValue("ps_args"))}, t.Node))
+	resp, err := s.c.Node.Top(rpc.OnNode(r.Context(), t.Node), &shoalv1.TopRequest{Task: t.Id, Args: strings.Fields(r.FormValue("ps_args"))})
 	if err != nil {
 		return err
 	}
 	out := container.TopResponse{Titles: []string{}, Processes: [][]string{}}
-	for i, l := range resp.Msg.Lines {
+	for i, l := range resp.Lines {
 		f := strings.Fields(l)
 		if i == 0 {
 			out.Titles = f

@@ -18,9 +18,9 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/runtime/cgroup"
 	"github.com/shoalnet/shoal/spec"
@@ -179,9 +179,7 @@ func endpointsOf(in createRequest, h *container.HostConfig) map[string]*network.
 }
 
 // toTask returns the request for a container of this node.
-func (s *Server) toTask(
-	ctx context.Context, run docker.Run, h *container.HostConfig, name string,
-) (*shoalv1.CreateTaskRequest, error) {
+func (s *Server) toTask(ctx context.Context, run docker.Run, h *container.HostConfig, name string) (*shoalv1.CreateTaskRequest, error) {
 	e, err := s.engine(ctx)
 	if err != nil {
 		return nil, err
@@ -287,7 +285,7 @@ func badInput(err error) error {
 // imageConfig is what an image of this node says of its containers, and its ID. If it isn't here,
 // the error has the words after which clients pull it and ask again.
 func (s *Server) imageConfig(ctx context.Context, name string) (container.Config, string, error) {
-	resp, err := s.c.Node.ImageInspect(ctx, connect.NewRequest(&shoalv1.ImageInspectRequest{Image: name}))
+	resp, err := s.c.Node.ImageInspect(ctx, &shoalv1.ImageInspectRequest{Image: name})
 	if err != nil {
 		if last := name[strings.LastIndexByte(name, '/')+1:]; !strings.ContainsAny(last, ":@") {
 			name += ":latest"
@@ -295,10 +293,10 @@ func (s *Server) imageConfig(ctx context.Context, name string) (container.Config
 		return container.Config{}, "", absent(err, "No such image: %s", name)
 	}
 	var image struct{ Config container.Config }
-	if err := json.Unmarshal(resp.Msg.Config, &image); err != nil {
+	if err := json.Unmarshal(resp.Config, &image); err != nil {
 		return container.Config{}, "", fmt.Errorf("configuration of image %s: %w", name, err)
 	}
-	return image.Config, resp.Msg.GetImage().GetDigest(), nil
+	return image.Config, resp.GetImage().GetDigest(), nil
 }
 
 // publishExposed publishes what an image and its user expose, but for what is published

@@ -6,12 +6,11 @@ import (
 	"net/http"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/swarm"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker/internal/worker"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
@@ -48,7 +47,7 @@ func (s *Server) engine(ctx context.Context) (engine, error) {
 			return e, nil
 		case state == swarm.LocalNodeStateInactive && !m.GetSolo():
 			s.alone.Lock()
-			_, err = s.c.Local.Init(ctx, connect.NewRequest(&shoalv1.InitRequest{Solo: true}))
+			_, err = s.c.Local.Init(ctx, &shoalv1.InitRequest{Solo: true})
 			s.alone.Unlock()
 		case assigned && state == swarm.LocalNodeStateActive:
 			err = status(http.StatusServiceUnavailable, "This node is not a swarm manager. A worker creates and changes containers "+

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/events"
 
@@ -124,7 +123,7 @@ func (s *Server) readEvents(ctx context.Context, cluster bool, since, until time
 	if cluster {
 		open, convert = s.c.Control.Events, clusterEvent
 	}
-	stream, err := open(ctx, connect.NewRequest(req))
+	stream, err := open(ctx, req)
 	if err != nil {
 		return s.c.Explain(err)
 	}

@@ -16,10 +16,10 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
-	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -199,8 +199,7 @@ func newerThan(r *http.Request, n int) bool {
 func (s *Server) converse(ctx context.Context, x *session, in io.Reader, out, errs io.Writer) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream := s.c.Node.Exec(ctx)
-	stream.RequestHeader().Set(peer.NodeHeader, x.task.Node)
+	stream := s.c.Node.Exec(rpc.OnNode(ctx, x.task.Node))
 	x.mu.Lock() // so that nothing is sent before the start
 	x.running, x.send = true, stream.Send
 	sent := x.send(&shoalv1.ExecRequest{Msg: &shoalv1.ExecRequest_Start_{Start: x.start}})

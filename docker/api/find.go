@@ -12,9 +12,10 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -33,21 +34,21 @@ const (
 
 // containersOf asks a node for its containers; "" is this node. ref is as in shoalv1.LocalTasksRequest.
 func containersOf(ctx context.Context, c *client.Client, node, ref string) ([]containers.Container, error) {
-	resp, err := c.Node.LocalTasks(ctx, client.ForNode(&shoalv1.LocalTasksRequest{Ref: ref}, node))
+	resp, err := c.Node.LocalTasks(rpc.OnNode(ctx, node), &shoalv1.LocalTasksRequest{Ref: ref})
 	if err != nil {
 		return nil, err
 	}
-	return containers.Of(resp.Msg), nil
+	return containers.Of(resp), nil
 }
 
 // here returns this node's containers, newest first, and their networks.
 func (s *Server) here(ctx context.Context, size bool) ([]containers.Container, docker.Networks, error) {
-	resp, err := s.c.Node.LocalTasks(ctx, connect.NewRequest(&shoalv1.LocalTasksRequest{Size: size}))
+	resp, err := s.c.Node.LocalTasks(ctx, &shoalv1.LocalTasksRequest{Size: size})
 	if err != nil {
 		return nil, nil, err
 	}
-	all := containers.Of(resp.Msg)
-	return all, s.networksOf(ctx, docker.NetworksOf(resp.Msg.GetNetworks()), all...), nil
+	all := containers.Of(resp)
+	return all, s.networksOf(ctx, docker.NetworksOf(resp.GetNetworks()), all...), nil
 }
 
 // networksOf adds to nets the missing networks of some containers, as far as the managers answer.
@@ -65,8 +66,8 @@ func (s *Server) networksOf(ctx context.Context, nets docker.Networks, all ...co
 		list, _, _ = s.c.Networks(ctx)
 	} else if err == nil {
 		req := &shoalv1.ListAttachableRequest{Node: m.GetNode().GetId()}
-		if resp, err := s.c.Control.ListAttachable(ctx, connect.NewRequest(req)); err == nil {
-			list = resp.Msg.GetNetworks()
+		if resp, err := s.c.Control.ListAttachable(ctx, req); err == nil {
+			list = resp.GetNetworks()
 		}
 	}
 	for _, n := range list {
@@ -192,7 +193,7 @@ func (s *Server) recordOn(ctx context.Context, node, kind, action, id string, at
 	e.Action = strings.ToValidUTF8(action, "?")
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTime)
 	defer cancel()
-	if _, err := s.c.Node.RecordEvent(ctx, client.ForNode(&shoalv1.RecordEventRequest{Event: e}, node)); err != nil {
+	if _, err := s.c.Node.RecordEvent(rpc.OnNode(ctx, node), &shoalv1.RecordEventRequest{Event: e}); err != nil {
 		s.log.Debug("Docker's API: can't record an event", "action", action, "error", err)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/image"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -20,11 +19,11 @@ func (s *Server) imageHistory(w http.ResponseWriter, r *http.Request, name strin
 	if err != nil {
 		return err
 	}
-	resp, err := s.c.Node.ImageInspect(r.Context(), connect.NewRequest(&shoalv1.ImageInspectRequest{Image: name}))
+	resp, err := s.c.Node.ImageInspect(r.Context(), &shoalv1.ImageInspectRequest{Image: name})
 	if err != nil {
 		return absent(err, "No such image: %s", name)
 	}
-	out, err := historyOf(resp.Msg)
+	out, err := historyOf(resp)
 	if err != nil {
 		return fmt.Errorf("configuration of image %s: %w", name, err)
 	}

@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
@@ -88,7 +86,7 @@ func (s *Server) saveImages(w http.ResponseWriter, r *http.Request, refs []strin
 		}
 		names = append(names, tags...)
 	}
-	stream, err := s.c.Node.ImageSave(r.Context(), connect.NewRequest(&shoalv1.ImageSaveRequest{Images: names}))
+	stream, err := s.c.Node.ImageSave(r.Context(), &shoalv1.ImageSaveRequest{Images: names})
 	if err != nil {
 		return absent(s.c.Explain(err), "No such image: %s", names[0])
 	}
@@ -113,7 +111,7 @@ func (s *Server) imageTag(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if _, err := s.c.Node.ImageTag(r.Context(), connect.NewRequest(&shoalv1.ImageTagRequest{Image: name, Name: to})); err != nil {
+	if _, err := s.c.Node.ImageTag(r.Context(), &shoalv1.ImageTagRequest{Image: name, Name: to}); err != nil {
 		return absent(err, "No such image: %s", name)
 	}
 	w.WriteHeader(http.StatusCreated)

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/image"
 
@@ -29,16 +28,16 @@ type nodeImage struct {
 type imageSet []*nodeImage
 
 func (s *Server) images(ctx context.Context) (imageSet, error) {
-	resp, err := s.c.Node.ImageList(ctx, connect.NewRequest(&shoalv1.ImageListRequest{}))
+	resp, err := s.c.Node.ImageList(ctx, &shoalv1.ImageListRequest{})
 	if err != nil {
 		return nil, err
 	}
 	var out imageSet
 	byID, tagged := map[string]*nodeImage{}, map[string]bool{}
-	for _, named := range resp.Msg.GetImages() {
+	for _, named := range resp.GetImages() {
 		tagged[named.GetDigest()] = tagged[named.GetDigest()] || len(tags(named)) > 0
 	}
-	for _, named := range resp.Msg.GetImages() {
+	for _, named := range resp.GetImages() {
 		i := byID[named.GetDigest()]
 		if i == nil {
 			i = &nodeImage{id: named.GetDigest(), first: named, tags: []string{}, digests: []string{}}

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"slices"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/image"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -37,7 +36,7 @@ func (s *Server) imageRemove(w http.ResponseWriter, r *http.Request) error {
 // removeImage removes one name of an image, or all of them by its ID.
 func (s *Server) removeImage(ctx context.Context, i *nodeImage, req *shoalv1.ImageRemoveRequest) ([]image.DeleteResponse, error) {
 	req.KeepNeeded = true
-	resp, err := s.c.Node.ImageRemove(ctx, connect.NewRequest(req))
+	resp, err := s.c.Node.ImageRemove(ctx, req)
 	if err != nil {
 		if causeof.Error(err).Code == cause.InUse {
 			return nil, status(http.StatusConflict, "conflict: %s", message(err))
@@ -45,12 +44,12 @@ func (s *Server) removeImage(ctx context.Context, i *nodeImage, req *shoalv1.Ima
 		return nil, absent(err, "No such image: %s", req.GetImage())
 	}
 	out := []image.DeleteResponse{}
-	for _, name := range resp.Msg.GetRemoved() {
+	for _, name := range resp.GetRemoved() {
 		if name = familiar(name); slices.Contains(i.tags, name) || slices.Contains(i.digests, name) {
 			out = append(out, image.DeleteResponse{Untagged: name})
 		}
 	}
-	if len(resp.Msg.GetRemoved()) >= len(i.refs) && !resp.Msg.GetStays() {
+	if len(resp.GetRemoved()) >= len(i.refs) && !resp.GetStays() {
 		out = append(out, image.DeleteResponse{Deleted: i.id})
 	}
 	return out, nil

@@ -51,7 +51,7 @@ func (s *Server) imageInspect(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	resp, err := s.c.Node.ImageInspect(r.Context(), connect.NewRequest(&shoalv1.ImageInspectRequest{Image: i.first.GetRef()}))
+	resp, err := s.c.Node.ImageInspect(r.Context(), &shoalv1.ImageInspectRequest{Image: i.first.GetRef()})
 	if err != nil {
 		return absent(err, "No such image: %s", name)
 	}
@@ -68,7 +68,7 @@ func (s *Server) imageInspect(w http.ResponseWriter, r *http.Request) error {
 		Diffs []string `json:"diff_ids"`
 	}
 	// What the image says of itself has the same names as here, in another case.
-	_ = json.Unmarshal(resp.Msg.GetConfig(), &struct {
+	_ = json.Unmarshal(resp.GetConfig(), &struct {
 		Config, Architecture, Os, Author, Variant, RootFS any
 	}{&out.Config, &out.Architecture, &out.Os, &out.Author, &out.Variant, &layers})
 	out.RootFS = image.RootFS{Type: layers.Type, Layers: layers.Diffs}
@@ -95,7 +95,7 @@ func (s *Server) imagePull(w http.ResponseWriter, r *http.Request) error {
 	case tag != "":
 		name += ":" + tag
 	}
-	stream, err := s.c.Node.ImagePull(r.Context(), connect.NewRequest(&shoalv1.ImagePullRequest{Image: name, Auth: auth(r), Layers: true}))
+	stream, err := s.c.Node.ImagePull(r.Context(), &shoalv1.ImagePullRequest{Image: name, Auth: auth(r), Layers: true})
 	if err != nil {
 		return s.c.Explain(err)
 	}
@@ -144,7 +144,7 @@ func (s *Server) imagePull(w http.ResponseWriter, r *http.Request) error {
 // imagePush sends an image of this node to its registry: /images/NAME/push.
 func (s *Server) imagePush(w http.ResponseWriter, r *http.Request, name string) error {
 	tag := cmp.Or(r.FormValue("tag"), "latest")
-	stream, err := s.c.Node.ImagePush(r.Context(), connect.NewRequest(&shoalv1.ImagePushRequest{Image: name + ":" + tag, Auth: auth(r)}))
+	stream, err := s.c.Node.ImagePush(r.Context(), &shoalv1.ImagePushRequest{Image: name + ":" + tag, Auth: auth(r)})
 	if err != nil {
 		return s.c.Explain(err)
 	}

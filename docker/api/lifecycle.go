@@ -14,8 +14,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/internal/diagnosis/execfault"
@@ -124,7 +125,7 @@ func (s *Server) containerKill(w http.ResponseWriter, r *http.Request) error {
 	}
 	stops, _ := spec.ParseSignal(cmp.Or(c.GetSpec().GetStopSignal(), "TERM"))
 	req := &shoalv1.KillRequest{Task: c.GetId(), Signal: name, Last: signal == stops}
-	_, err = s.c.Node.Kill(ctx, client.ForNode(req, c.GetNode()))
+	_, err = s.c.Node.Kill(rpc.OnNode(ctx, c.GetNode()), req)
 	if err == nil && signal == syscall.SIGKILL {
 		err = s.ended(ctx, c, func(now containers.Container) bool {
 			return now.Life.GetFinishedNs() != c.Life.GetFinishedNs()
@@ -265,7 +266,7 @@ func (s *Server) remove(ctx context.Context, c containers.Container, volumes boo
 	if names := c.AnonymousVolumes(); len(names) > 0 && !volumes && c.GetService() == "" && !c.GetSpec().GetAutoRemove() {
 		asking, cancel := context.WithTimeout(ctx, askTime)
 		defer cancel()
-		_, err := s.c.Node.VolumeKeep(asking, client.ForNode(&shoalv1.VolumeKeepRequest{Names: names}, c.GetNode()))
+		_, err := s.c.Node.VolumeKeep(rpc.OnNode(asking, c.GetNode()), &shoalv1.VolumeKeepRequest{Names: names})
 		if err != nil && c.VolumeDir != "" { // else its node is down, or too old to keep them
 			return err
 		}
@@ -284,7 +285,7 @@ func (s *Server) gone(ctx context.Context, c containers.Container) error {
 	_, err := s.await(bounded, c, func(now containers.Container) bool { return client.Ended(now.Task) })
 	if err == nil {
 		// The node would keep it for a client that was attached.
-		_, _ = s.c.Node.Wait(bounded, client.ForNode(&shoalv1.WaitRequest{Task: c.GetId()}, c.GetNode()))
+		_, _ = s.c.Node.Wait(rpc.OnNode(bounded, c.GetNode()), &shoalv1.WaitRequest{Task: c.GetId()})
 		_, err = s.await(bounded, c, func(containers.Container) bool { return false })
 	}
 	if errors.Is(err, context.DeadlineExceeded) {

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -207,12 +207,12 @@ func (s *Server) networkList(w http.ResponseWriter, r *http.Request) error {
 // used are the networks that something is on.
 func (s *Server) used(ctx context.Context) (map[string]bool, error) {
 	if m, err := s.info(ctx); err != nil || !controls(m) {
-		resp, err := s.c.Node.LocalTasks(ctx, connect.NewRequest(&shoalv1.LocalTasksRequest{})) // a worker is told of those in use
+		resp, err := s.c.Node.LocalTasks(ctx, &shoalv1.LocalTasksRequest{}) // a worker is told of those in use
 		if err != nil {
 			return nil, err
 		}
 		out := map[string]bool{}
-		for _, n := range resp.Msg.GetNetworks() {
+		for _, n := range resp.GetNetworks() {
 			out[n.GetId()] = true
 		}
 		return out, nil
@@ -374,7 +374,7 @@ func (s *Server) removeNetwork(ctx context.Context, n *shoalv1.Network) error {
 	for node := range n.GetConfigs() { // it has only this node's
 		req.Node = node
 	}
-	_, err = e.Control.RemoveNetwork(ctx, connect.NewRequest(req))
+	_, err = e.Control.RemoveNetwork(ctx, req)
 	if err == nil {
 		s.recordBridge(ctx, n, "destroy")
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/swarm"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -29,13 +28,13 @@ func (s *Server) node(ctx context.Context, ref string) (*shoalv1.NodeInfo, error
 // trust tells which root signed a node's certificate: 'docker node ls' compares it with the
 // cluster's. It tells nothing if the managers don't answer.
 func (s *Server) trust(ctx context.Context) func(*shoalv1.NodeInfo) swarm.TLSInfo {
-	ca, err := s.c.Control.ShowCA(ctx, connect.NewRequest(&shoalv1.ShowCARequest{}))
+	ca, err := s.c.Control.ShowCA(ctx, &shoalv1.ShowCARequest{})
 	if err != nil {
 		return func(*shoalv1.NodeInfo) swarm.TLSInfo { return swarm.TLSInfo{} }
 	}
-	now, old := tlsInfo(ca.Msg.Root), tlsInfo(ca.Msg.Old)
+	now, old := tlsInfo(ca.Root), tlsInfo(ca.Old)
 	return func(n *shoalv1.NodeInfo) swarm.TLSInfo {
-		if slices.Contains(ca.Msg.Waiting, n.Name) || slices.Contains(ca.Msg.Lost, n.Name) {
+		if slices.Contains(ca.Waiting, n.Name) || slices.Contains(ca.Lost, n.Name) {
 			return old
 		}
 		return now
@@ -135,7 +134,7 @@ func (s *Server) nodeUpdate(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if req.Role != nil || req.Availability != nil || len(req.SetLabels)+len(req.RemoveLabels) > 0 {
-		if _, err := s.c.Control.UpdateNode(r.Context(), connect.NewRequest(req)); err != nil {
+		if _, err := s.c.Control.UpdateNode(r.Context(), req); err != nil {
 			return err
 		}
 	}
@@ -148,7 +147,7 @@ func (s *Server) nodeRemove(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if _, err := s.c.Control.RemoveNode(r.Context(), connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: n.Id, Force: flag(r, "force")})); err != nil {
+	if _, err := s.c.Control.RemoveNode(r.Context(), &shoalv1.RemoveNodeRequest{Ref: n.Id, Force: flag(r, "force")}); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusOK)

@@ -5,11 +5,9 @@ import (
 	"errors"
 	"net/http"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -54,8 +52,8 @@ func (e engine) keepsToNode(ctx context.Context) (bool, error) {
 	if !e.ownsNames() || !isManager(e.info) || e.readOnly {
 		return false, nil
 	}
-	resp, err := e.Control.ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
-	return err == nil && resp.Msg.GetContainerScope() == spec.ScopeNode, err
+	resp, err := e.Control.ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
+	return err == nil && resp.GetContainerScope() == spec.ScopeNode, err
 }
 
 // targetKey is where the context of a call that changes a container has that container, if it is another node's.
@@ -87,7 +85,7 @@ func (s *Server) recordRemote(ctx context.Context, c containers.Container, actio
 	}
 	s.log.Info("Docker's API: changed a container of another node", "action", action, "container", c.GetName(), "on", change.GetNode())
 	if m.GetClusterLevel() >= levels.Engines {
-		if _, err := s.c.Control.NoteRemoteChange(ctx, connect.NewRequest(&shoalv1.NoteRemoteChangeRequest{Change: change})); err != nil {
+		if _, err := s.c.Control.NoteRemoteChange(ctx, &shoalv1.NoteRemoteChangeRequest{Change: change}); err != nil {
 			s.log.Debug("Docker's API: can't record an event", "action", action, "error", err)
 		}
 	}

@@ -70,12 +70,12 @@ func (s *Server) resolve(ctx context.Context, image, auth string) (*shoalv1.Imag
 		return nil, connect.NewError(connect.CodeUnavailable, fmt.Errorf("registry %s did not answer a moment ago", host))
 	}
 	start := time.Now()
-	resp, err := s.c.Node.ImageResolve(ctx, connect.NewRequest(&shoalv1.ImageResolveRequest{Image: image, Auth: auth}))
+	resp, err := s.c.Node.ImageResolve(ctx, &shoalv1.ImageResolveRequest{Image: image, Auth: auth})
 	if err != nil {
 		s.registries.failed(host, time.Since(start))
 		return nil, err
 	}
-	return resp.Msg, nil
+	return resp, nil
 }
 
 // pin gives an image the digest that it has now, as clients ask servers for since they don't

@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
@@ -30,13 +30,13 @@ func (s *Server) containerStats(w http.ResponseWriter, r *http.Request) error {
 	begun := time.Now()
 	var before container.StatsResponse
 	for ctx := r.Context(); ; {
-		resp, err := s.c.Node.Stats(ctx, client.ForNode(&shoalv1.StatsRequest{Tasks: []string{t.Id}}, t.Node))
+		resp, err := s.c.Node.Stats(rpc.OnNode(ctx, t.Node), &shoalv1.StatsRequest{Tasks: []string{t.Id}})
 		if err != nil {
 			return err
 		}
 		now := container.StatsResponse{ID: t.Id, Name: "/" + t.Name}
-		if len(resp.Msg.Tasks) > 0 {
-			now = usage(resp.Msg.Tasks[0], time.Since(begun))
+		if len(resp.Tasks) > 0 {
+			now = usage(resp.Tasks[0], time.Since(begun))
 		}
 		now.PreRead, now.PreCPUStats = before.Read, before.CPUStats
 		before = now

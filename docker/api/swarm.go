@@ -33,11 +33,11 @@ func (s *Server) swarmInspect(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	for role, to := range map[string]*string{spec.RoleWorker: &out.JoinTokens.Worker, spec.RoleManager: &out.JoinTokens.Manager} {
-		resp, err := s.c.Control.ShowToken(ctx, connect.NewRequest(&shoalv1.ShowTokenRequest{Role: role}))
+		resp, err := s.c.Control.ShowToken(ctx, &shoalv1.ShowTokenRequest{Role: role})
 		if err != nil {
 			return err
 		}
-		*to = resp.Msg.Token
+		*to = resp.Token
 	}
 	return ok(w, out)
 }
@@ -48,13 +48,13 @@ func (s *Server) cluster(ctx context.Context, m *shoalv1.InfoResponse) (swarm.Cl
 	if err := s.withSettings(ctx, m, &out); err != nil {
 		return out, err
 	}
-	ca, err := s.c.Control.ShowCA(ctx, connect.NewRequest(&shoalv1.ShowCARequest{}))
+	ca, err := s.c.Control.ShowCA(ctx, &shoalv1.ShowCARequest{})
 	if err != nil {
 		return out, err
 	}
-	out.TLSInfo = tlsInfo(ca.Msg.Root)
-	out.RootRotationInProgress = ca.Msg.Old != nil
-	out.CreatedAt = time.UnixMilli(ca.Msg.Root.GetCreatedMs()).UTC()
+	out.TLSInfo = tlsInfo(ca.Root)
+	out.RootRotationInProgress = ca.Old != nil
+	out.CreatedAt = time.UnixMilli(ca.Root.GetCreatedMs()).UTC()
 	if out.UpdatedAt.IsZero() {
 		out.UpdatedAt = out.CreatedAt
 	}
@@ -64,15 +64,15 @@ func (s *Server) cluster(ctx context.Context, m *shoalv1.InfoResponse) (swarm.Cl
 
 // autolock reports whether the managers are locked. Only older ones are asked for the key, which needs an admin.
 func (s *Server) autolock(ctx context.Context) (bool, error) {
-	shown, err := s.c.Control.ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
-	if err == nil && shown.Msg.Autolock != nil {
-		return *shown.Msg.Autolock, nil
+	shown, err := s.c.Control.ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
+	if err == nil && shown.Autolock != nil {
+		return *shown.Autolock, nil
 	}
-	key, err := s.c.Control.UnlockKey(ctx, connect.NewRequest(&shoalv1.UnlockKeyRequest{}))
+	key, err := s.c.Control.UnlockKey(ctx, &shoalv1.UnlockKeyRequest{})
 	if err != nil {
 		return false, err
 	}
-	return key.Msg.Key != "", nil
+	return key.Key != "", nil
 }
 
 // tlsInfo is a root certificate as Docker's API has it.
@@ -101,19 +101,19 @@ func (s *Server) swarmInit(w http.ResponseWriter, r *http.Request) error {
 	if m, err := s.info(r.Context()); err == nil && req.GetForceNewCluster() && s.engineOf(m).managesAlone(r.Context(), req.GetAdvertiseAddr()) {
 		return ok(w, m.GetNode().GetId()) // there are no others to leave behind
 	}
-	resp, err := s.c.Local.Init(r.Context(), connect.NewRequest(req))
+	resp, err := s.c.Local.Init(r.Context(), req)
 	if err != nil {
 		return already(err)
 	}
 	if a := string(in.Availability); a != "" && a != spec.AvailabilityActive {
-		if _, err := s.c.Control.UpdateNode(r.Context(), connect.NewRequest(&shoalv1.UpdateNodeRequest{Ref: resp.Msg.Node.GetId(), Availability: &a})); err != nil {
+		if _, err := s.c.Control.UpdateNode(r.Context(), &shoalv1.UpdateNodeRequest{Ref: resp.Node.GetId(), Availability: &a}); err != nil {
 			return err
 		}
 	}
-	if err := s.firstSettings(r.Context(), resp.Msg.GetNode().GetId(), in.Spec); err != nil {
+	if err := s.firstSettings(r.Context(), resp.GetNode().GetId(), in.Spec); err != nil {
 		return err
 	}
-	return ok(w, resp.Msg.Node.GetId())
+	return ok(w, resp.Node.GetId())
 }
 
 // managesAlone reports whether this node is the only manager, works, and has the address that a request asks for.
@@ -170,7 +170,7 @@ func (s *Server) swarmJoin(w http.ResponseWriter, r *http.Request) error {
 	for _, remote := range in.RemoteAddrs {
 		req := &shoalv1.JoinRequest{Remote: remote, Token: in.JoinToken, DataPathAddr: in.DataPathAddr, Availability: string(in.Availability)}
 		req.AdvertiseAddr, req.ListenAddr, req.ControlPort = controlAddrs(in.AdvertiseAddr, in.ListenAddr)
-		_, err := s.c.Local.Join(r.Context(), connect.NewRequest(req))
+		_, err := s.c.Local.Join(r.Context(), req)
 		if err == nil {
 			w.WriteHeader(http.StatusOK)
 			return nil
@@ -187,7 +187,7 @@ func (s *Server) swarmLeave(w http.ResponseWriter, r *http.Request) error {
 	if m, err := s.info(r.Context()); err == nil && m.GetCluster() == "" { // and so its own containers stay
 		return status(http.StatusServiceUnavailable, "This node is not part of a swarm")
 	}
-	if _, err := s.c.Local.Leave(r.Context(), connect.NewRequest(&shoalv1.LeaveRequest{Force: flag(r, "force")})); err != nil {
+	if _, err := s.c.Local.Leave(r.Context(), &shoalv1.LeaveRequest{Force: flag(r, "force")}); err != nil {
 		return already(err)
 	}
 	w.WriteHeader(http.StatusOK)
@@ -195,11 +195,11 @@ func (s *Server) swarmLeave(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) swarmUnlockKey(w http.ResponseWriter, r *http.Request) error {
-	resp, err := s.c.Control.UnlockKey(r.Context(), connect.NewRequest(&shoalv1.UnlockKeyRequest{}))
+	resp, err := s.c.Control.UnlockKey(r.Context(), &shoalv1.UnlockKeyRequest{})
 	if err != nil {
 		return err
 	}
-	return ok(w, swarm.UnlockKeyResponse{UnlockKey: resp.Msg.Key})
+	return ok(w, swarm.UnlockKeyResponse{UnlockKey: resp.Key})
 }
 
 func (s *Server) swarmUnlock(w http.ResponseWriter, r *http.Request) error {
@@ -207,7 +207,7 @@ func (s *Server) swarmUnlock(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
-	if _, err := s.c.Local.Unlock(r.Context(), connect.NewRequest(&shoalv1.UnlockRequest{Key: in.UnlockKey})); err != nil {
+	if _, err := s.c.Local.Unlock(r.Context(), &shoalv1.UnlockRequest{Key: in.UnlockKey}); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusOK)

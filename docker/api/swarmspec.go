@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/shoalnet/shoal/api"
@@ -39,11 +38,11 @@ func (s *Server) withSettings(ctx context.Context, m *shoalv1.InfoResponse, out 
 	if level := m.GetClusterLevel(); level > 0 && level < spec.LevelContainers {
 		return nil
 	}
-	resp, err := s.c.Control.ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
+	resp, err := s.c.Control.ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
 	if err != nil {
 		return err
 	}
-	c, set := resp.Msg.GetCluster(), resp.Msg.GetSettings()
+	c, set := resp.GetCluster(), resp.GetSettings()
 	_ = json.Unmarshal([]byte(set.GetDocker()), &out.Spec) // it is empty until a client has posted settings
 	out.Spec.Orchestration.TaskHistoryRetentionLimit = new(set.GetTaskHistory())
 	out.Spec.Raft.SnapshotInterval = cmp.Or(set.GetSnapshotEntries(), out.Spec.Raft.SnapshotInterval)
@@ -117,7 +116,7 @@ func (s *Server) storeSpec(ctx context.Context, in swarm.Spec, version uint64) e
 		set.TrailingEntries = in.Raft.LogEntriesForSlowFollowers
 	}
 	req := &shoalv1.UpdateClusterRequest{Settings: set, Version: version}
-	_, err := s.c.Control.UpdateCluster(ctx, connect.NewRequest(req))
+	_, err := s.c.Control.UpdateCluster(ctx, req)
 	return err
 }
 
@@ -174,7 +173,7 @@ func (s *Server) swarmUpdate(w http.ResponseWriter, r *http.Request) error {
 		err = s.rotate(r, want.CAConfig.ForceRotate != was.Spec.CAConfig.ForceRotate)
 	}
 	if lock := in.EncryptionConfig.AutoLockManagers; err == nil && lock != nil && *lock != was.Spec.EncryptionConfig.AutoLockManagers {
-		if _, err = s.c.Control.SetAutolock(ctx, connect.NewRequest(&shoalv1.SetAutolockRequest{On: *lock})); err == nil {
+		if _, err = s.c.Control.SetAutolock(ctx, &shoalv1.SetAutolockRequest{On: *lock}); err == nil {
 			_, err = s.c.AwaitAutolock(ctx)
 		}
 	}
@@ -190,14 +189,14 @@ func (s *Server) rotate(r *http.Request, root bool) (err error) {
 	roles := map[string]string{"rotateWorkerToken": spec.RoleWorker, "rotateManagerToken": spec.RoleManager}
 	for param, role := range roles {
 		if flag(r, param) && err == nil {
-			_, err = s.c.Control.RotateToken(ctx, connect.NewRequest(&shoalv1.RotateTokenRequest{Role: role}))
+			_, err = s.c.Control.RotateToken(ctx, &shoalv1.RotateTokenRequest{Role: role})
 		}
 	}
 	if flag(r, "rotateManagerUnlockKey") && err == nil {
-		_, err = s.c.Control.UnlockKey(ctx, connect.NewRequest(&shoalv1.UnlockKeyRequest{Rotate: true}))
+		_, err = s.c.Control.UnlockKey(ctx, &shoalv1.UnlockKeyRequest{Rotate: true})
 	}
 	if root && err == nil {
-		_, err = s.c.Control.RotateCA(ctx, connect.NewRequest(&shoalv1.RotateCARequest{}))
+		_, err = s.c.Control.RotateCA(ctx, &shoalv1.RotateCARequest{})
 	}
 	return err
 }

@@ -36,11 +36,7 @@ func localState(m *shoalv1.InfoResponse) swarm.LocalNodeState {
 }
 
 func (s *Server) info(ctx context.Context) (*shoalv1.InfoResponse, error) {
-	resp, err := s.c.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
-	if err != nil {
-		return nil, err
-	}
-	return resp.Msg, nil
+	return s.c.Local.Info(ctx, &shoalv1.InfoRequest{})
 }
 
 func isManager(m *shoalv1.InfoResponse) bool {
@@ -81,7 +77,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	req := &shoalv1.RegistryLoginRequest{Auth: registryauth.Encode(in)}
-	_, err := s.c.Node.RegistryLogin(r.Context(), connect.NewRequest(req))
+	_, err := s.c.Node.RegistryLogin(r.Context(), req)
 	if connect.CodeOf(err) == connect.CodeUnauthenticated {
 		return status(http.StatusUnauthorized, "%s", message(err))
 	}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/internal/feature/volumes/volumehome"
@@ -49,14 +49,14 @@ func (s *Server) volumes(r *http.Request) ([]*shoalv1.Volume, error) {
 
 // listVolumes lists the node's volumes. With needs it asks the managers which ones services return to.
 func listVolumes(r *http.Request, c *client.Client, needs bool) (*shoalv1.VolumeListResponse, error) {
-	resp, err := c.Node.VolumeList(r.Context(), connect.NewRequest(&shoalv1.VolumeListRequest{Needs: needs}))
+	resp, err := c.Node.VolumeList(r.Context(), &shoalv1.VolumeListRequest{Needs: needs})
 	if err != nil {
 		return nil, err
 	}
-	if resp.Msg.GetUnanswered() {
+	if resp.GetUnanswered() {
 		return nil, status(http.StatusServiceUnavailable, "no manager answers, so it is unknown which volumes services need: try again")
 	}
-	return resp.Msg, nil
+	return resp, nil
 }
 
 // checkVolumes warns of a container's volumes that a service has on another node.
@@ -118,18 +118,18 @@ func (s *Server) volumeCreate(w http.ResponseWriter, r *http.Request) error {
 		in.Labels = map[string]string{anonymousLabel: ""}
 		maps.Copy(in.Labels, given)
 	}
-	resp, err := s.c.Node.VolumeCreate(r.Context(), connect.NewRequest(&shoalv1.VolumeCreateRequest{
+	resp, err := s.c.Node.VolumeCreate(r.Context(), &shoalv1.VolumeCreateRequest{
 		Name: in.Name, Labels: in.Labels, Options: in.DriverOpts, Driver: in.Driver,
-	}))
+	})
 	if err != nil {
 		return err
 	}
-	return answer(w, http.StatusCreated, volumeOf(r, resp.Msg.GetVolume()))
+	return answer(w, http.StatusCreated, volumeOf(r, resp.GetVolume()))
 }
 
 func (s *Server) volumeRemove(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
-	if _, err := s.c.Node.VolumeRemove(r.Context(), connect.NewRequest(&shoalv1.VolumeRemoveRequest{Name: name, Force: flag(r, "force")})); err != nil {
+	if _, err := s.c.Node.VolumeRemove(r.Context(), &shoalv1.VolumeRemoveRequest{Name: name, Force: flag(r, "force")}); err != nil {
 		if code, text := statusOf(err); code == http.StatusBadRequest { // in use
 			if causeof.Error(err).Code == cause.InUse { // tools look for Docker's words
 				text = "remove " + name + ": volume is in use - " + text
@@ -172,7 +172,7 @@ func (s *Server) volumePrune(w http.ResponseWriter, r *http.Request) error {
 			continue
 		}
 		size := sizeOf(v.GetPath())
-		if _, err := s.c.Node.VolumeRemove(r.Context(), connect.NewRequest(&shoalv1.VolumeRemoveRequest{Name: v.Name})); err != nil {
+		if _, err := s.c.Node.VolumeRemove(r.Context(), &shoalv1.VolumeRemoveRequest{Name: v.Name}); err != nil {
 			if connect.CodeOf(err) == connect.CodePermissionDenied {
 				refused = err
 			} else if code, _ := statusOf(err); code != http.StatusBadRequest && code != http.StatusNotFound { // it is in use, or gone by now

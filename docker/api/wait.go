@@ -12,8 +12,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker/internal/containers"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // waitLook is how often a wait also looks at its container: the node's events end when its agent does.
@@ -52,7 +52,7 @@ func (s *Server) containerWait(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) ends(ctx context.Context, wg *sync.WaitGroup, c containers.Container) <-chan *shoalv1.Event {
 	out, open := make(chan *shoalv1.Event), make(chan struct{})
 	wg.Go(func() {
-		stream, err := s.c.Node.LocalEvents(ctx, client.ForNode(&shoalv1.EventsRequest{}, c.GetNode()))
+		stream, err := s.c.Node.LocalEvents(rpc.OnNode(ctx, c.GetNode()), &shoalv1.EventsRequest{})
 		if err != nil {
 			close(open)
 			return
@@ -110,9 +110,7 @@ func (s *Server) wait(
 }
 
 // lastCode returns the exit status of a container that is gone. The event of its end may still be on its way.
-func (s *Server) lastCode(
-	ctx context.Context, c containers.Container, code int64, known bool, ends <-chan *shoalv1.Event,
-) int64 {
+func (s *Server) lastCode(ctx context.Context, c containers.Container, code int64, known bool, ends <-chan *shoalv1.Event) int64 {
 	if known {
 		return code
 	}

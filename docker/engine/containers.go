@@ -13,7 +13,7 @@ import (
 	docker "github.com/moby/moby/client"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/spec"
 )
 

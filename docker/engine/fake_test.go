@@ -14,15 +14,17 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
-	"github.com/shoalnet/shoal/client"
+	public "github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // cluster stands for the agent and the managers. Its tasks run as soon as they are made.
 type cluster struct {
-	shoalv1connect.ControlClient
-	shoalv1connect.LocalClient
+	rpc.ControlClient
+	rpc.LocalClient
 
 	mu    sync.Mutex
 	free  string // the address that it offers
@@ -30,35 +32,35 @@ type cluster struct {
 	away  int // calls that fail as if the agent were just starting
 }
 
-func (c *cluster) Info(context.Context, *connect.Request[shoalv1.InfoRequest]) (*connect.Response[shoalv1.InfoResponse], error) {
+func (c *cluster) Info(context.Context, *shoalv1.InfoRequest) (*shoalv1.InfoResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.away > 0 {
 		c.away--
 		return nil, connect.NewError(connect.CodeUnavailable, errors.New("the agent is starting"))
 	}
-	return connect.NewResponse(&shoalv1.InfoResponse{Cluster: "c", Node: &shoalv1.NodeInfo{Id: "n1", Name: "node1"}}), nil
+	return &shoalv1.InfoResponse{Cluster: "c", Node: &shoalv1.NodeInfo{Id: "n1", Name: "node1"}}, nil
 }
 
-func (c *cluster) OfferAddress(context.Context, *connect.Request[shoalv1.OfferAddressRequest]) (*connect.Response[shoalv1.OfferAddressResponse], error) {
-	return connect.NewResponse(&shoalv1.OfferAddressResponse{Addr: c.free}), nil
+func (c *cluster) OfferAddress(context.Context, *shoalv1.OfferAddressRequest) (*shoalv1.OfferAddressResponse, error) {
+	return &shoalv1.OfferAddressResponse{Addr: c.free}, nil
 }
 
-func (c *cluster) ListAttached(_ context.Context, r *connect.Request[shoalv1.ListAttachedRequest]) (*connect.Response[shoalv1.ListAttachedResponse], error) {
+func (c *cluster) ListAttached(_ context.Context, r *shoalv1.ListAttachedRequest) (*shoalv1.ListAttachedResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	tasks := slices.DeleteFunc(slices.Clone(c.tasks), func(t *shoalv1.Task) bool { return r.Msg.GetTask() != "" && r.Msg.GetTask() != t.GetId() })
-	return connect.NewResponse(&shoalv1.ListAttachedResponse{Tasks: tasks}), nil
+	tasks := slices.DeleteFunc(slices.Clone(c.tasks), func(t *shoalv1.Task) bool { return r.GetTask() != "" && r.GetTask() != t.GetId() })
+	return &shoalv1.ListAttachedResponse{Tasks: tasks}, nil
 }
 
-func (c *cluster) ChangeAttached(_ context.Context, r *connect.Request[shoalv1.ChangeAttachedRequest]) (*connect.Response[shoalv1.ChangeAttachedResponse], error) {
+func (c *cluster) ChangeAttached(_ context.Context, r *shoalv1.ChangeAttachedRequest) (*shoalv1.ChangeAttachedResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if r.Msg.GetCreate() != nil {
-		t, err := c.create(r.Msg.GetCreate())
-		return connect.NewResponse(&shoalv1.ChangeAttachedResponse{Task: t}), err
+	if r.GetCreate() != nil {
+		t, err := c.create(r.GetCreate())
+		return &shoalv1.ChangeAttachedResponse{Task: t}, err
 	}
-	on, off := r.Msg.GetConnect(), r.Msg.GetDisconnect()
+	on, off := r.GetConnect(), r.GetDisconnect()
 	for _, t := range c.tasks {
 		switch t.GetId() {
 		case on.GetTarget():
@@ -67,8 +69,8 @@ func (c *cluster) ChangeAttached(_ context.Context, r *connect.Request[shoalv1.C
 			t.Attachments = slices.DeleteFunc(t.GetAttachments(), func(a *shoalv1.Attachment) bool { return a.GetNetwork() == off.GetNetwork() })
 		}
 	}
-	c.tasks = slices.DeleteFunc(c.tasks, func(t *shoalv1.Task) bool { return t.GetId() == r.Msg.GetRemove() })
-	return connect.NewResponse(&shoalv1.ChangeAttachedResponse{}), nil
+	c.tasks = slices.DeleteFunc(c.tasks, func(t *shoalv1.Task) bool { return t.GetId() == r.GetRemove() })
+	return &shoalv1.ChangeAttachedResponse{}, nil
 }
 
 func (c *cluster) create(r *shoalv1.CreateTaskRequest) (*shoalv1.Task, error) {
@@ -109,7 +111,7 @@ func newCluster() *cluster { return &cluster{free: "10.1.0.14"} }
 
 func newEngine(t *testing.T, c *cluster, dir string) *Engine {
 	t.Helper()
-	e, err := New(Config{Client: &client.Client{Control: c, Local: c}, Driver: "shoal", Plugin: filepath.Join(dir, "shoal.sock"), Dir: dir, Log: slog.New(slog.DiscardHandler)})
+	e, err := New(Config{Client: typed.Of[public.Client](&client.Client{Control: c, Local: c}), Driver: "shoal", Plugin: filepath.Join(dir, "shoal.sock"), Dir: dir, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

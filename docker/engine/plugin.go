@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // callTimeout bounds one call of the Engine, which itself gives up after 30 seconds.

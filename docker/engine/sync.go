@@ -17,7 +17,7 @@ import (
 	docker "github.com/moby/moby/client"
 
 	"github.com/shoalnet/shoal/api"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -1,8 +1,6 @@
 package leader
 
 import (
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/control/state"
 )
 
@@ -26,11 +24,11 @@ func Pick[T any](refs []string, all func() []T, one func(string) (T, error)) ([]
 type Lister[Q, A any] func(*state.State, *Q) (*A, error)
 
 // ReadList answers a list's own call.
-func ReadList[Q, A any](h *Host, req *Q, list Lister[Q, A]) (*connect.Response[A], error) {
+func ReadList[Q, A any](h *Host, req *Q, list Lister[Q, A]) (*A, error) {
 	var out *A
 	err := h.Answer(func(st *state.State) (err error) {
 		out, err = list(st, req)
 		return err
 	})
-	return connect.NewResponse(out), err
+	return out, err
 }

@@ -9,22 +9,22 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/doctortest"
 )
 
 // nodesOnly is a leader that fails after the list of nodes.
 type nodesOnly struct {
-	shoalv1connect.ControlClient
+	rpc.ControlClient
 	code connect.Code
 }
 
-func (nodesOnly) ListNodes(context.Context, *connect.Request[shoalv1.ListNodesRequest]) (*connect.Response[shoalv1.ListNodesResponse], error) {
-	return connect.NewResponse(&shoalv1.ListNodesResponse{}), nil
+func (nodesOnly) ListNodes(context.Context, *shoalv1.ListNodesRequest) (*shoalv1.ListNodesResponse, error) {
+	return &shoalv1.ListNodesResponse{}, nil
 }
 
-func (l nodesOnly) ListNetworks(context.Context, *connect.Request[shoalv1.ListNetworksRequest]) (*connect.Response[shoalv1.ListNetworksResponse], error) {
+func (l nodesOnly) ListNetworks(context.Context, *shoalv1.ListNetworksRequest) (*shoalv1.ListNetworksResponse, error) {
 	return nil, connect.NewError(l.code, errors.New("no list"))
 }
 

@@ -6,8 +6,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
@@ -18,8 +16,8 @@ import (
 
 // Managers is the call that a Verifier makes to the leader.
 type Managers interface {
-	CheckEndpoints(context.Context, *connect.Request[shoalv1.CheckEndpointsRequest]) (
-		*connect.Response[shoalv1.CheckEndpointsResponse], error)
+	CheckEndpoints(context.Context, *shoalv1.CheckEndpointsRequest) (
+		*shoalv1.CheckEndpointsResponse, error)
 }
 
 // Config is what a Verifier needs of its node.
@@ -134,12 +132,12 @@ func (v *Verifier) askClaims(ctx context.Context, eps []spec.Endpoint) (no map[u
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	resp, err := v.cfg.Managers.CheckEndpoints(ctx, connect.NewRequest(req))
+	resp, err := v.cfg.Managers.CheckEndpoints(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	no = make(map[uint32]bool, len(resp.Msg.Wrong))
-	for _, i := range resp.Msg.Wrong {
+	no = make(map[uint32]bool, len(resp.Wrong))
+	for _, i := range resp.Wrong {
 		no[i] = true
 	}
 	return no, nil

@@ -13,8 +13,8 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/defaults"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -66,9 +66,9 @@ func Addrs(managers []*shoalv1.NodeInfo) (out []string) {
 }
 
 // Clients returns a client for each address.
-func Clients(client connect.HTTPClient, addrs []string) (out []shoalv1connect.ControlClient) {
+func Clients(client connect.HTTPClient, addrs []string) (out []rpc.ControlClient) {
 	for _, addr := range addrs {
-		out = append(out, shoalv1connect.NewControlClient(client, "http://"+addr))
+		out = append(out, rpc.NewControlClient(client, "http://"+addr))
 	}
 	return out
 }

@@ -26,8 +26,8 @@ const managerWait = time.Minute
 
 // Managers is the call that a Host makes to the leader.
 type Managers interface {
-	AdmitManager(context.Context, *connect.Request[shoalv1.AdmitManagerRequest]) (
-		*connect.Response[shoalv1.AdmitManagerResponse], error)
+	AdmitManager(context.Context, *shoalv1.AdmitManagerRequest) (
+		*shoalv1.AdmitManagerResponse, error)
 }
 
 // Config is what a Host needs of its node.

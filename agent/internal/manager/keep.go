@@ -6,8 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/base/sleep"
@@ -82,11 +80,11 @@ func (h *Host) Keep() {
 func (h *Host) beginAnew() error {
 	ctx, cancel := context.WithTimeout(h.ctx, admitTimeout)
 	defer cancel()
-	resp, err := h.cfg.Managers.AdmitManager(ctx, connect.NewRequest(&shoalv1.AdmitManagerRequest{Node: h.cfg.Self().NodeID}))
+	resp, err := h.cfg.Managers.AdmitManager(ctx, &shoalv1.AdmitManagerRequest{Node: h.cfg.Self().NodeID})
 	if err != nil {
 		return err
 	}
-	return control.Admission{Term: resp.Msg.Term, Leader: resp.Msg.Leader, Index: resp.Msg.Index}.Begin(h.cfg.DataDir, h.cfg.Self().NodeID)
+	return control.Admission{Term: resp.Term, Leader: resp.Leader, Index: resp.Index}.Begin(h.cfg.DataDir, h.cfg.Self().NodeID)
 }
 
 // Resume calls Keep for a node that was a manager before this Host was created. If the agent has had another

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/runtime"
@@ -26,24 +27,24 @@ func unfit(what string, t spec.Task, err error) error {
 }
 
 // Pause freezes the processes of a task, or has them go on.
-func (a *Server) Pause(ctx context.Context, req *connect.Request[shoalv1.PauseRequest]) (*connect.Response[shoalv1.PauseResponse], error) {
-	t, err := a.task(ctx, req.Msg.Task)
+func (a *Server) Pause(ctx context.Context, req *shoalv1.PauseRequest) (*shoalv1.PauseResponse, error) {
+	t, err := a.task(ctx, req.Task)
 	if err != nil {
 		return nil, err
 	}
-	err = a.cfg.Tasks.Pause(ctx, t.ID, !req.Msg.Resume)
+	err = a.cfg.Tasks.Pause(ctx, t.ID, !req.Resume)
 	if errors.Is(err, runner.ErrAlreadyPaused) || errors.Is(err, runner.ErrNotPaused) { // by this code clients know it
 		return nil, connect.NewError(connect.CodeAlreadyExists, fmt.Errorf("task %s: %w", t.Name, err))
 	}
 	if err != nil {
-		return nil, unfit(map[bool]string{false: "pause", true: "resume"}[req.Msg.Resume], t, err)
+		return nil, unfit(map[bool]string{false: "pause", true: "resume"}[req.Resume], t, err)
 	}
-	return connect.NewResponse(&shoalv1.PauseResponse{}), nil
+	return &shoalv1.PauseResponse{}, nil
 }
 
 // Limit sets the limits of a running task.
-func (a *Server) Limit(ctx context.Context, req *connect.Request[shoalv1.LimitRequest]) (*connect.Response[shoalv1.LimitResponse], error) {
-	t, err := a.task(ctx, req.Msg.Task)
+func (a *Server) Limit(ctx context.Context, req *shoalv1.LimitRequest) (*shoalv1.LimitResponse, error) {
+	t, err := a.task(ctx, req.Task)
 	if err != nil {
 		return nil, err
 	}
@@ -51,14 +52,14 @@ func (a *Server) Limit(ctx context.Context, req *connect.Request[shoalv1.LimitRe
 	if !ok {
 		return nil, unfit("update", t, errors.New("this agent can't change the limits of a running task"))
 	}
-	res := api.ToResources(req.Msg.Resources)
+	res := api.ToResources(req.Resources)
 	if err := res.Validate(); err != nil {
 		return nil, apierr.Invalid("task %s: %s", t.Name, err)
 	}
 	if err := l.Limit(ctx, t.ID, res); err != nil {
 		return nil, unfit("update", t, err)
 	}
-	return connect.NewResponse(&shoalv1.LimitResponse{}), nil
+	return &shoalv1.LimitResponse{}, nil
 }
 
 // committer knows the files of this node's containers.
@@ -77,8 +78,8 @@ func (a *Server) committer(ctx context.Context, id string) (runtime.Committer, s
 const changesSent = 1000
 
 // Changes lists the files of a container that are not as in its image.
-func (a *Server) Changes(ctx context.Context, req *connect.Request[shoalv1.ChangesRequest], stream *connect.ServerStream[shoalv1.ChangesResponse]) error {
-	c, t, err := a.committer(ctx, req.Msg.Task)
+func (a *Server) Changes(ctx context.Context, req *shoalv1.ChangesRequest, stream rpc.ServerStream[shoalv1.ChangesResponse]) error {
+	c, t, err := a.committer(ctx, req.Task)
 	if err != nil {
 		return err
 	}
@@ -99,8 +100,8 @@ func (a *Server) Changes(ctx context.Context, req *connect.Request[shoalv1.Chang
 }
 
 // Export sends the files of a container.
-func (a *Server) Export(ctx context.Context, req *connect.Request[shoalv1.ExportRequest], stream *connect.ServerStream[shoalv1.ExportResponse]) error {
-	c, t, err := a.committer(ctx, req.Msg.Task)
+func (a *Server) Export(ctx context.Context, req *shoalv1.ExportRequest, stream rpc.ServerStream[shoalv1.ExportResponse]) error {
+	c, t, err := a.committer(ctx, req.Task)
 	if err != nil {
 		return err
 	}
@@ -112,8 +113,7 @@ func (a *Server) Export(ctx context.Context, req *connect.Request[shoalv1.Export
 }
 
 // Commit makes an image of the files of a container.
-func (a *Server) Commit(ctx context.Context, req *connect.Request[shoalv1.CommitRequest]) (*connect.Response[shoalv1.CommitResponse], error) {
-	r := req.Msg
+func (a *Server) Commit(ctx context.Context, r *shoalv1.CommitRequest) (*shoalv1.CommitResponse, error) {
 	c, t, err := a.committer(ctx, r.Task)
 	if err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func (a *Server) Commit(ctx context.Context, req *connect.Request[shoalv1.Commit
 		return nil, unfit("commit", t, err)
 	}
 	a.cfg.TellImages(ctx)
-	return connect.NewResponse(&shoalv1.CommitResponse{Digest: digest}), nil
+	return &shoalv1.CommitResponse{Digest: digest}, nil
 }
 
 // frozen runs fn while a task is paused, if that is wanted and possible: files that are

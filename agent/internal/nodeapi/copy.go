@@ -7,10 +7,9 @@ import (
 	"io"
 	"sync"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/msgio"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/node/apierr"
@@ -20,7 +19,7 @@ import (
 // Copy moves files between a task and an archive. That it can't is said by a message: the
 // error of a call comes to a client only once that has sent all it has to, which may be
 // never.
-func (a *Server) Copy(ctx context.Context, stream *connect.BidiStream[shoalv1.CopyRequest, shoalv1.CopyResponse]) error {
+func (a *Server) Copy(ctx context.Context, stream rpc.BidiStream[shoalv1.CopyRequest, shoalv1.CopyResponse]) error {
 	first, err := stream.Receive()
 	if err != nil {
 		return err
@@ -42,7 +41,7 @@ func (a *Server) Copy(ctx context.Context, stream *connect.BidiStream[shoalv1.Co
 	return send(&shoalv1.CopyResponse{Msg: &shoalv1.CopyResponse_Done{Done: true}})
 }
 
-func (a *Server) copy(ctx context.Context, stream *connect.BidiStream[shoalv1.CopyRequest, shoalv1.CopyResponse], start *shoalv1.CopyRequest_Start, send func(*shoalv1.CopyResponse) error) error {
+func (a *Server) copy(ctx context.Context, stream rpc.BidiStream[shoalv1.CopyRequest, shoalv1.CopyResponse], start *shoalv1.CopyRequest_Start, send func(*shoalv1.CopyResponse) error) error {
 	t, err := a.task(ctx, start.Task)
 	if err != nil {
 		return err
@@ -71,7 +70,7 @@ func (a *Server) copy(ctx context.Context, stream *connect.BidiStream[shoalv1.Co
 }
 
 // sentArchive is the archive that a client sends.
-func sentArchive(stream *connect.BidiStream[shoalv1.CopyRequest, shoalv1.CopyResponse]) io.Reader {
+func sentArchive(stream rpc.BidiStream[shoalv1.CopyRequest, shoalv1.CopyResponse]) io.Reader {
 	whole := false
 	return &msgio.Reader{Next: func() ([]byte, error) {
 		if whole {

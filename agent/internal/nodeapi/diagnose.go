@@ -15,7 +15,7 @@ import (
 )
 
 // Kernel tells what the kernel holds of virtual IPs, read now.
-func (a *Server) Kernel(ctx context.Context, req *connect.Request[shoalv1.KernelRequest]) (*connect.Response[shoalv1.KernelResponse], error) {
+func (a *Server) Kernel(ctx context.Context, req *shoalv1.KernelRequest) (*shoalv1.KernelResponse, error) {
 	have, err := a.cfg.Kernel.Data.VIP.Look(ctx)
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInternal, fmt.Errorf("virtual IPs of node %s can't be read: %w", a.nodeName(), err))
@@ -34,7 +34,7 @@ func (a *Server) Kernel(ctx context.Context, req *connect.Request[shoalv1.Kernel
 	for _, n := range have.Networks {
 		for _, s := range n.Servers {
 			owner := owners[n.ID+" "+s.VIP.String()]
-			if req.Msg.Service != "" && owner != req.Msg.Service {
+			if req.Service != "" && owner != req.Service {
 				continue
 			}
 			out := &shoalv1.KernelResponse_Server{Service: owner, Network: n.ID, Vip: s.VIP.String(), Open: s.Open}
@@ -44,37 +44,37 @@ func (a *Server) Kernel(ctx context.Context, req *connect.Request[shoalv1.Kernel
 			resp.Servers = append(resp.Servers, out)
 		}
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // Examine returns doctor's warnings and problems of this node, for the page of a manager.
-func (a *Server) Examine(ctx context.Context, _ *connect.Request[shoalv1.DoctorRequest]) (*connect.Response[shoalv1.DoctorResponse], error) {
+func (a *Server) Examine(ctx context.Context, _ *shoalv1.DoctorRequest) (*shoalv1.DoctorResponse, error) {
 	checks := slices.DeleteFunc(a.cfg.Doctor(ctx).Checks, func(c *shoalv1.DoctorResponse_Check) bool { return c.Status == "ok" })
-	return connect.NewResponse(&shoalv1.DoctorResponse{Checks: checks}), nil
+	return &shoalv1.DoctorResponse{Checks: checks}, nil
 }
 
 // Trace finds out what this node's kernel would do with a packet.
-func (a *Server) Trace(ctx context.Context, req *connect.Request[shoalv1.TraceRequest]) (*connect.Response[shoalv1.TraceResponse], error) {
+func (a *Server) Trace(ctx context.Context, req *shoalv1.TraceRequest) (*shoalv1.TraceResponse, error) {
 	if a.cfg.Tracer == nil {
 		return nil, connect.NewError(connect.CodeUnimplemented, fmt.Errorf("node %s can't trace packets", a.nodeName()))
 	}
 	if err := a.adopted(ctx); err != nil {
 		return nil, err
 	}
-	if req.Msg.GetResolve() != "" {
-		return connect.NewResponse(a.resolve(ctx, req.Msg)), nil
+	if req.GetResolve() != "" {
+		return a.resolve(ctx, req), nil
 	}
-	if req.Msg.GetReplica() != "" {
-		if resp := a.cfg.AimProxy(req.Msg); resp != nil {
+	if req.GetReplica() != "" {
+		if resp := a.cfg.AimProxy(req); resp != nil {
 			resp.Node = a.nodeName()
-			return connect.NewResponse(resp), nil
+			return resp, nil
 		}
 	}
-	if resp := a.cfg.Kernel.TraceGroup(req.Msg); resp != nil {
+	if resp := a.cfg.Kernel.TraceGroup(req); resp != nil {
 		resp.Node = a.nodeName()
-		return connect.NewResponse(resp), nil
+		return resp, nil
 	}
-	resp, err := a.cfg.Tracer.Walk(ctx, req.Msg, a.cfg.Kernel.TraceNode(ctx, a.cfg.Self().Cluster.DataPathPort))
+	resp, err := a.cfg.Tracer.Walk(ctx, req, a.cfg.Kernel.TraceNode(ctx, a.cfg.Self().Cluster.DataPathPort))
 	if errors.Is(err, trace.ErrRequest) {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
@@ -82,24 +82,24 @@ func (a *Server) Trace(ctx context.Context, req *connect.Request[shoalv1.TraceRe
 		return nil, connect.NewError(connect.CodeInternal, fmt.Errorf("trace on node %s: %w", a.nodeName(), err))
 	}
 	resp.Node = a.nodeName()
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // Probe checks the path to another node now: the regular probes notice a change only after seconds.
-func (a *Server) Probe(ctx context.Context, req *connect.Request[shoalv1.ProbeRequest]) (*connect.Response[shoalv1.ProbeResponse], error) {
-	resp := &shoalv1.ProbeResponse{Finding: a.cfg.Probe(ctx, req.Msg.Node, req.Msg.Encrypted)}
-	return connect.NewResponse(resp), ctx.Err()
+func (a *Server) Probe(ctx context.Context, req *shoalv1.ProbeRequest) (*shoalv1.ProbeResponse, error) {
+	resp := &shoalv1.ProbeResponse{Finding: a.cfg.Probe(ctx, req.Node, req.Encrypted)}
+	return resp, ctx.Err()
 }
 
 // maxFlows bounds an answer: some 100 bytes each.
 const maxFlows = 50_000
 
 // Flows tells which connections this node's kernel tracks on its networks.
-func (a *Server) Flows(ctx context.Context, _ *connect.Request[shoalv1.FlowsRequest]) (*connect.Response[shoalv1.FlowsResponse], error) {
+func (a *Server) Flows(ctx context.Context, _ *shoalv1.FlowsRequest) (*shoalv1.FlowsResponse, error) {
 	out := &shoalv1.FlowsResponse{}
 	v := a.cfg.Kernel.Data.View()
 	if a.cfg.Flows == nil || v == nil {
-		return connect.NewResponse(out), nil
+		return out, nil
 	}
 	for _, n := range v.Networks {
 		if err := ctx.Err(); err != nil {
@@ -121,5 +121,5 @@ func (a *Server) Flows(ctx context.Context, _ *connect.Request[shoalv1.FlowsRequ
 			break
 		}
 	}
-	return connect.NewResponse(out), nil
+	return out, nil
 }

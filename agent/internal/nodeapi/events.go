@@ -4,26 +4,21 @@ import (
 	"context"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // LocalEvents streams the node's journal.
-func (a *Server) LocalEvents(
-	ctx context.Context, req *connect.Request[shoalv1.EventsRequest], stream *connect.ServerStream[shoalv1.Event],
-) error {
-	return a.cfg.Journal.Stream(ctx, req.Msg, stream.Send)
+func (a *Server) LocalEvents(ctx context.Context, req *shoalv1.EventsRequest, stream rpc.ServerStream[shoalv1.Event]) error {
+	return a.cfg.Journal.Stream(ctx, req, stream.Send)
 }
 
 // RecordEvent adds to the node's journal what only the server of Docker's API knows.
-func (a *Server) RecordEvent(
-	_ context.Context, req *connect.Request[shoalv1.RecordEventRequest],
-) (*connect.Response[shoalv1.RecordEventResponse], error) {
-	e := req.Msg.GetEvent()
+func (a *Server) RecordEvent(_ context.Context, req *shoalv1.RecordEventRequest) (*shoalv1.RecordEventResponse, error) {
+	e := req.GetEvent()
 	if e.GetType() == "" || e.GetAction() == "" {
 		return nil, apierr.Invalid("an event needs a type and an action")
 	}
@@ -38,7 +33,7 @@ func (a *Server) RecordEvent(
 			a.cfg.Journal.Container(t, e.GetAction(), attrs...)
 		}
 	}
-	return connect.NewResponse(&shoalv1.RecordEventResponse{}), nil
+	return &shoalv1.RecordEventResponse{}, nil
 }
 
 // recordImages adds an event for each of some images. As in Docker, those of a registry are known by their name.

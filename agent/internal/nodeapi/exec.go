@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
@@ -30,7 +31,7 @@ import (
 const ExitHeader = peer.ExitHeader
 
 // Exec runs a command inside a task.
-func (a *Server) Exec(ctx context.Context, stream *connect.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error {
+func (a *Server) Exec(ctx context.Context, stream rpc.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error {
 	first, err := stream.Receive()
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/peer"
@@ -23,7 +23,7 @@ func (a *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if access.Of(r.Header).User != "" {
 			a.forUsers.ServeHTTP(w, r)
 		} else {
-			if r.URL.Path == shoalv1connect.NodeVolumeExportProcedure { // gzip is slower than the network between nodes
+			if r.URL.Path == rpc.NodeVolumeExportProcedure { // gzip is slower than the network between nodes
 				r.Header.Del("Connect-Accept-Encoding")
 			}
 			a.local.ServeHTTP(w, r)

@@ -14,7 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 	"github.com/shoalnet/shoal/peer"
 )
@@ -23,11 +23,11 @@ func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // execNode answers Exec with what it is told.
 type execNode struct {
-	shoalv1connect.UnimplementedNodeHandler
-	exec func(context.Context, *connect.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error
+	rpc.UnimplementedNodeHandler
+	exec func(context.Context, rpc.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error
 }
 
-func (n execNode) Exec(ctx context.Context, s *connect.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error {
+func (n execNode) Exec(ctx context.Context, s rpc.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error {
 	return n.exec(ctx, s)
 }
 
@@ -53,20 +53,20 @@ func TestForwardEnds(t *testing.T) {
 	started := make(chan struct{})
 	for _, c := range []struct {
 		name string
-		exec func(context.Context, *connect.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error
+		exec func(context.Context, rpc.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error
 		cut  bool // the connection between the nodes
 		want string
 	}{
-		{"error", func(_ context.Context, s *connect.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error {
+		{"error", func(_ context.Context, s rpc.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error {
 			_, _ = s.Receive()
 			return connect.NewError(connect.CodeFailedPrecondition, errors.New("the task is not running"))
 		}, false, "the task is not running"},
-		{"error after output", func(_ context.Context, s *connect.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error {
+		{"error after output", func(_ context.Context, s rpc.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error {
 			_, _ = s.Receive()
 			_ = s.Send(&shoalv1.ExecResponse{Msg: &shoalv1.ExecResponse_Stdout{Stdout: []byte("x")}})
 			return connect.NewError(connect.CodeInternal, errors.New("it has ended"))
 		}, false, "it has ended"},
-		{"node lost", func(ctx context.Context, s *connect.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error {
+		{"node lost", func(ctx context.Context, s rpc.BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error {
 			_, _ = s.Receive()
 			close(started)
 			<-ctx.Done()
@@ -74,12 +74,12 @@ func TestForwardEnds(t *testing.T) {
 		}, true, "node far does not answer"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			_, h := shoalv1connect.NewNodeHandler(execNode{exec: c.exec})
+			_, h := rpc.NewNodeHandler(execNode{exec: c.exec})
 			far, toFar := serveUnix(t, h)
 			_, toNear := serveUnix(t, forwardTo("far", toFar.Transport))
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			stream := shoalv1connect.NewNodeClient(toNear, "http://shoal").Exec(ctx)
+			stream := rpc.NewNodeClient(toNear, "http://shoal").Exec(ctx)
 			if err := stream.Send(&shoalv1.ExecRequest{Msg: &shoalv1.ExecRequest_Start_{Start: &shoalv1.ExecRequest_Start{}}}); err != nil && !errors.Is(err, io.EOF) {
 				t.Fatal(err)
 			}

@@ -10,6 +10,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -35,8 +36,7 @@ func (a *Server) sharedImages() (runtime.SharedImages, error) {
 }
 
 // ImageRead sends a part of an image to a node that a manager permits to read it.
-func (a *Server) ImageRead(ctx context.Context, req *connect.Request[shoalv1.ImageReadRequest], stream *connect.ServerStream[shoalv1.ImageReadResponse]) error {
-	r := req.Msg
+func (a *Server) ImageRead(ctx context.Context, r *shoalv1.ImageReadRequest, stream rpc.ServerStream[shoalv1.ImageReadResponse]) error {
 	s, err := a.sharedImages()
 	if err != nil {
 		return err
@@ -85,8 +85,7 @@ func (a *Server) ImageRead(ctx context.Context, req *connect.Request[shoalv1.Ima
 }
 
 // ImageFetch takes an image from other nodes, and tells how far it is.
-func (a *Server) ImageFetch(ctx context.Context, req *connect.Request[shoalv1.ImageFetchRequest], stream *connect.ServerStream[shoalv1.ImagePullResponse]) error {
-	r := req.Msg
+func (a *Server) ImageFetch(ctx context.Context, r *shoalv1.ImageFetchRequest, stream rpc.ServerStream[shoalv1.ImagePullResponse]) error {
 	s, err := a.sharedImages()
 	if err != nil {
 		return err

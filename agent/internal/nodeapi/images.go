@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
@@ -55,7 +56,7 @@ func wireImage(i runtime.Image) *shoalv1.Image {
 }
 
 // ImageList lists the node's images.
-func (a *Server) ImageList(ctx context.Context, _ *connect.Request[shoalv1.ImageListRequest]) (*connect.Response[shoalv1.ImageListResponse], error) {
+func (a *Server) ImageList(ctx context.Context, _ *shoalv1.ImageListRequest) (*shoalv1.ImageListResponse, error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
@@ -68,36 +69,36 @@ func (a *Server) ImageList(ctx context.Context, _ *connect.Request[shoalv1.Image
 	for _, i := range all {
 		resp.Images = append(resp.Images, wireImage(i))
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // ImagePull fetches an image, and tells how far it is.
-func (a *Server) ImagePull(ctx context.Context, req *connect.Request[shoalv1.ImagePullRequest], stream *connect.ServerStream[shoalv1.ImagePullResponse]) error {
+func (a *Server) ImagePull(ctx context.Context, req *shoalv1.ImagePullRequest, stream rpc.ServerStream[shoalv1.ImagePullResponse]) error {
 	s, err := a.imageStore()
 	if err != nil {
 		return err
 	}
-	if err := spec.ValidateImage(req.Msg.Image); err != nil {
+	if err := spec.ValidateImage(req.Image); err != nil {
 		return apierr.Invalid("%s", err)
 	}
-	was, _, _ := s.InspectImage(ctx, req.Msg.Image)
+	was, _, _ := s.InspectImage(ctx, req.Image)
 	send := serially(stream.Send)
 	err = a.transfer(ctx, send, func(ctx context.Context, progress func(string)) error {
-		if l, ok := s.(runtime.LayerPuller); ok && req.Msg.Layers {
-			return l.PullLayers(ctx, req.Msg.Image, req.Msg.Auth, "user", progress, func(l runtime.LayerProgress) {
+		if l, ok := s.(runtime.LayerPuller); ok && req.Layers {
+			return l.PullLayers(ctx, req.Image, req.Auth, "user", progress, func(l runtime.LayerProgress) {
 				_ = send(&shoalv1.ImagePullResponse{Layer: wireLayer(l)}) // a client that is gone ends the pull by progress
 			})
 		}
-		return s.Pull(ctx, req.Msg.Image, req.Msg.Auth, "user", progress)
+		return s.Pull(ctx, req.Image, req.Auth, "user", progress)
 	})
 	if err != nil {
 		return err
 	}
-	img, _, err := s.InspectImage(ctx, req.Msg.Image)
+	img, _, err := s.InspectImage(ctx, req.Image)
 	if err != nil {
 		return imageError(err)
 	}
-	a.recordImages(ctx, "pull", req.Msg.GetImage())
+	a.recordImages(ctx, "pull", req.GetImage())
 	return send(&shoalv1.ImagePullResponse{Done: withDigest(img), Unchanged: img.Digest == was.Digest && img.Ref == was.Ref})
 }
 
@@ -116,7 +117,7 @@ func serially[T any](send func(T) error) func(T) error {
 }
 
 // ImagePush sends an image to its registry, and tells how far it is.
-func (a *Server) ImagePush(ctx context.Context, req *connect.Request[shoalv1.ImagePushRequest], stream *connect.ServerStream[shoalv1.ImagePushResponse]) error {
+func (a *Server) ImagePush(ctx context.Context, req *shoalv1.ImagePushRequest, stream rpc.ServerStream[shoalv1.ImagePushResponse]) error {
 	s, err := a.imageStore()
 	if err != nil {
 		return err
@@ -125,13 +126,13 @@ func (a *Server) ImagePush(ctx context.Context, req *connect.Request[shoalv1.Ima
 	if !ok {
 		return apierr.Precondition("%s", "this agent can't push images")
 	}
-	if err := spec.ValidateImage(req.Msg.Image); err != nil {
+	if err := spec.ValidateImage(req.Image); err != nil {
 		return apierr.Invalid("%s", err)
 	}
 	send := serially(stream.Send)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	digest, size, err := p.PushImage(ctx, req.Msg.Image, req.Msg.Auth, func(l runtime.LayerProgress) {
+	digest, size, err := p.PushImage(ctx, req.Image, req.Auth, func(l runtime.LayerProgress) {
 		if send(&shoalv1.ImagePushResponse{Layer: wireLayer(l)}) != nil {
 			cancel()
 		}
@@ -139,7 +140,7 @@ func (a *Server) ImagePush(ctx context.Context, req *connect.Request[shoalv1.Ima
 	if err != nil {
 		return imageError(err)
 	}
-	a.recordImages(ctx, "push", req.Msg.GetImage())
+	a.recordImages(ctx, "push", req.GetImage())
 	return send(&shoalv1.ImagePushResponse{Digest: digest, Size: size})
 }
 
@@ -168,19 +169,19 @@ func withDigest(i runtime.Image) string {
 }
 
 // ImageResolve names the digest that an image has now.
-func (a *Server) ImageResolve(ctx context.Context, req *connect.Request[shoalv1.ImageResolveRequest]) (*connect.Response[shoalv1.ImageResolveResponse], error) {
+func (a *Server) ImageResolve(ctx context.Context, req *shoalv1.ImageResolveRequest) (*shoalv1.ImageResolveResponse, error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
 	}
-	if err := spec.ValidateImage(req.Msg.Image); err != nil {
+	if err := spec.ValidateImage(req.Image); err != nil {
 		return nil, apierr.Invalid("%s", err)
 	}
 	var found runtime.ResolvedImage
 	if r, ok := s.(runtime.ImageResolver); ok {
-		found, err = r.ResolveImage(ctx, req.Msg.Image, req.Msg.Auth)
+		found, err = r.ResolveImage(ctx, req.Image, req.Auth)
 	} else {
-		found.Ref, err = s.Resolve(ctx, req.Msg.Image, req.Msg.Auth)
+		found.Ref, err = s.Resolve(ctx, req.Image, req.Auth)
 	}
 	if err != nil {
 		return nil, imageError(err)
@@ -192,26 +193,26 @@ func (a *Server) ImageResolve(ctx context.Context, req *connect.Request[shoalv1.
 	if !found.Pulled.IsZero() {
 		resp.PulledMs = found.Pulled.UnixMilli()
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // ImageRemove takes an image away.
-func (a *Server) ImageRemove(ctx context.Context, req *connect.Request[shoalv1.ImageRemoveRequest]) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
-	return a.remove(ctx, func(r *imagesnode.Remover) (imagesnode.Removal, error) { return r.Remove(ctx, req.Msg) })
+func (a *Server) ImageRemove(ctx context.Context, req *shoalv1.ImageRemoveRequest) (*shoalv1.ImageRemoveResponse, error) {
+	return a.remove(ctx, func(r *imagesnode.Remover) (imagesnode.Removal, error) { return r.Remove(ctx, req) })
 }
 
 // ImagePrune removes images that no task uses, and that no service needs.
-func (a *Server) ImagePrune(ctx context.Context, req *connect.Request[shoalv1.ImagePruneRequest]) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
-	unused := time.Duration(max(req.Msg.GetUnusedMs(), 0)) * time.Millisecond
+func (a *Server) ImagePrune(ctx context.Context, req *shoalv1.ImagePruneRequest) (*shoalv1.ImageRemoveResponse, error) {
+	unused := time.Duration(max(req.GetUnusedMs(), 0)) * time.Millisecond
 	return a.remove(ctx, func(r *imagesnode.Remover) (imagesnode.Removal, error) {
-		return r.Prune(ctx, req.Msg.GetAll(), unused, false)
+		return r.Prune(ctx, req.GetAll(), unused, false)
 	})
 }
 
 // remove makes a removal, and tells the journal and the leader of it.
 func (a *Server) remove(
 	ctx context.Context, do func(*imagesnode.Remover) (imagesnode.Removal, error),
-) (*connect.Response[shoalv1.ImageRemoveResponse], error) {
+) (*shoalv1.ImageRemoveResponse, error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
@@ -222,24 +223,24 @@ func (a *Server) remove(
 		return nil, imageError(err)
 	}
 	a.cfg.TellImages(ctx)
-	return connect.NewResponse(&shoalv1.ImageRemoveResponse{Removed: done.Gone, Bytes: done.Bytes, Stays: done.Stays, Notes: done.Notes}), nil
+	return &shoalv1.ImageRemoveResponse{Removed: done.Gone, Bytes: done.Bytes, Stays: done.Stays, Notes: done.Notes}, nil
 }
 
 // ImageInspect shows an image's own configuration.
-func (a *Server) ImageInspect(ctx context.Context, req *connect.Request[shoalv1.ImageInspectRequest]) (*connect.Response[shoalv1.ImageInspectResponse], error) {
+func (a *Server) ImageInspect(ctx context.Context, req *shoalv1.ImageInspectRequest) (*shoalv1.ImageInspectResponse, error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
 	}
-	img, cfg, err := s.InspectImage(ctx, req.Msg.Image)
+	img, cfg, err := s.InspectImage(ctx, req.Image)
 	if err != nil {
 		return nil, imageError(err)
 	}
-	return connect.NewResponse(&shoalv1.ImageInspectResponse{Image: wireImage(img), Config: cfg}), nil
+	return &shoalv1.ImageInspectResponse{Image: wireImage(img), Config: cfg}, nil
 }
 
 // ImageLoad reads an archive.
-func (a *Server) ImageLoad(ctx context.Context, stream *connect.ClientStream[shoalv1.ImageLoadRequest]) (*connect.Response[shoalv1.ImageLoadResponse], error) {
+func (a *Server) ImageLoad(ctx context.Context, stream rpc.ClientStream[shoalv1.ImageLoadRequest]) (*shoalv1.ImageLoadResponse, error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
@@ -281,39 +282,37 @@ func (a *Server) ImageLoad(ctx context.Context, stream *connect.ClientStream[sho
 	}
 	a.cfg.TellImages(ctx)
 	a.recordImages(ctx, "load", names...)
-	return connect.NewResponse(&shoalv1.ImageLoadResponse{Images: names}), nil
+	return &shoalv1.ImageLoadResponse{Images: names}, nil
 }
 
 // ImageSave writes an archive.
-func (a *Server) ImageSave(ctx context.Context, req *connect.Request[shoalv1.ImageSaveRequest], stream *connect.ServerStream[shoalv1.ImageSaveResponse]) error {
+func (a *Server) ImageSave(ctx context.Context, req *shoalv1.ImageSaveRequest, stream rpc.ServerStream[shoalv1.ImageSaveResponse]) error {
 	s, err := a.imageStore()
 	if err != nil {
 		return err
 	}
-	if len(req.Msg.Images) == 0 {
+	if len(req.Images) == 0 {
 		return apierr.Invalid("no image given")
 	}
-	if err := s.Save(ctx, req.Msg.GetImages(), chunks{stream}); err != nil {
+	if err := s.Save(ctx, req.GetImages(), chunks{stream}); err != nil {
 		return imageError(err)
 	}
-	a.recordImages(ctx, "save", req.Msg.GetImages()...)
+	a.recordImages(ctx, "save", req.GetImages()...)
 	return nil
 }
 
 // RegistryLogin tries a login at its registry.
-func (a *Server) RegistryLogin(
-	ctx context.Context, req *connect.Request[shoalv1.RegistryLoginRequest],
-) (*connect.Response[shoalv1.RegistryLoginResponse], error) {
+func (a *Server) RegistryLogin(ctx context.Context, req *shoalv1.RegistryLoginRequest) (*shoalv1.RegistryLoginResponse, error) {
 	checker, ok := a.cfg.Images.(runtime.LoginChecker)
 	if !ok {
 		return nil, apierr.Precondition("%s", imagesnode.NoContainers)
 	}
-	return connect.NewResponse(&shoalv1.RegistryLoginResponse{}), imageError(checker.CheckLogin(ctx, req.Msg.GetAuth()))
+	return &shoalv1.RegistryLoginResponse{}, imageError(checker.CheckLogin(ctx, req.GetAuth()))
 }
 
 // chunks sends what is written in messages of a bounded size.
 type chunks struct {
-	stream *connect.ServerStream[shoalv1.ImageSaveResponse]
+	stream rpc.ServerStream[shoalv1.ImageSaveResponse]
 }
 
 func (c chunks) Write(b []byte) (int, error) {

@@ -3,8 +3,6 @@ package nodeapi
 import (
 	"context"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/runtime"
@@ -12,7 +10,7 @@ import (
 )
 
 // ImageTag gives an image of this node another name besides.
-func (a *Server) ImageTag(ctx context.Context, req *connect.Request[shoalv1.ImageTagRequest]) (*connect.Response[shoalv1.ImageTagResponse], error) {
+func (a *Server) ImageTag(ctx context.Context, req *shoalv1.ImageTagRequest) (*shoalv1.ImageTagResponse, error) {
 	s, err := a.imageStore()
 	if err != nil {
 		return nil, err
@@ -21,13 +19,13 @@ func (a *Server) ImageTag(ctx context.Context, req *connect.Request[shoalv1.Imag
 	if !ok {
 		return nil, apierr.Precondition("%s", "this node doesn't support image tags")
 	}
-	if err := spec.ValidateImage(req.Msg.Name); err != nil {
+	if err := spec.ValidateImage(req.Name); err != nil {
 		return nil, apierr.Invalid("%s", err)
 	}
-	if err := tagger.TagImage(ctx, req.Msg.Image, req.Msg.Name); err != nil {
+	if err := tagger.TagImage(ctx, req.Image, req.Name); err != nil {
 		return nil, imageError(err)
 	}
 	a.cfg.TellImages(ctx)
-	a.recordImages(ctx, "tag", req.Msg.GetName())
-	return connect.NewResponse(&shoalv1.ImageTagResponse{}), nil
+	a.recordImages(ctx, "tag", req.GetName())
+	return &shoalv1.ImageTagResponse{}, nil
 }

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -18,15 +16,13 @@ import (
 )
 
 // LocalTasks lists the tasks of the node's assignment and of its runners. It needs no manager.
-func (a *Server) LocalTasks(
-	ctx context.Context, req *connect.Request[shoalv1.LocalTasksRequest],
-) (*connect.Response[shoalv1.LocalTasksResponse], error) {
+func (a *Server) LocalTasks(ctx context.Context, req *shoalv1.LocalTasksRequest) (*shoalv1.LocalTasksResponse, error) {
 	resp := &shoalv1.LocalTasksResponse{}
 	if a.cfg.Volumes != nil {
 		resp.VolumeDir = a.cfg.Volumes.Dir
 	}
 	if a.cfg.Tasks == nil {
-		return connect.NewResponse(resp), nil
+		return resp, nil
 	}
 	if err := a.adopted(ctx); err != nil {
 		return nil, err
@@ -47,14 +43,14 @@ func (a *Server) LocalTasks(
 	sizer, _ := a.cfg.Runtime.(runtime.Sizer)
 	for id, record := range records {
 		here, runs := a.cfg.Tasks.Local(id)
-		if !runs && record == nil || !mayMean(req.Msg.GetRef(), cmp.Or(record, &here.Task), here.Hostname) {
+		if !runs && record == nil || !mayMean(req.GetRef(), cmp.Or(record, &here.Task), here.Hostname) {
 			continue
 		}
 		t := localTask(record, here, runs)
 		if s := services.Get(t.GetTask().GetService()); s != nil {
 			t.LogOptions = s.Spec.DetailOptions()
 		}
-		if sizer != nil && req.Msg.GetSize() {
+		if sizer != nil && req.GetSize() {
 			t.Size, _ = sizer.Size(ctx, id) // it may have no files
 		}
 		resp.Tasks = append(resp.Tasks, t)
@@ -63,7 +59,7 @@ func (a *Server) LocalTasks(
 		a, b := x.GetTask(), y.GetTask()
 		return cmp.Or(cmp.Compare(b.GetCreatedMs(), a.GetCreatedMs()), cmp.Compare(a.GetId(), b.GetId()))
 	})
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 func mayMean(ref string, t *spec.Task, hostname string) bool {

@@ -11,14 +11,15 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // Logs streams a task's output.
-func (a *Server) Logs(ctx context.Context, req *connect.Request[shoalv1.LogsRequest], stream *connect.ServerStream[shoalv1.LogsResponse]) error {
-	t, err := a.task(ctx, req.Msg.Task)
+func (a *Server) Logs(ctx context.Context, r *shoalv1.LogsRequest, stream rpc.ServerStream[shoalv1.LogsResponse]) error {
+	t, err := a.task(ctx, r.Task)
 	if err != nil {
 		return err
 	}
@@ -26,7 +27,6 @@ func (a *Server) Logs(ctx context.Context, req *connect.Request[shoalv1.LogsRequ
 		note := &shoalv1.LogsResponse{Note: "its log driver is none, so no output is kept", AtNs: time.Now().UnixNano()}
 		return errors.Join(stream.Send(note), stream.Send(&shoalv1.LogsResponse{Ended: true}))
 	}
-	r := req.Msg
 	o := runtime.LogOptions{Follow: r.Follow, Tail: int(r.Tail), Since: unixNano(r.SinceNs), Until: unixNano(r.UntilNs)}
 	if o.Tail < 0 {
 		// Where a caller that is cut off before the first line goes on.

@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -21,9 +22,7 @@ import (
 const connectTimeout = 5 * time.Second
 
 // Forward carries one TCP connection to a port of a task.
-func (a *Server) Forward(
-	ctx context.Context, stream *connect.BidiStream[shoalv1.ForwardRequest, shoalv1.ForwardResponse],
-) error {
+func (a *Server) Forward(ctx context.Context, stream rpc.BidiStream[shoalv1.ForwardRequest, shoalv1.ForwardResponse]) error {
 	first, err := stream.Receive()
 	if err != nil {
 		return err
@@ -61,7 +60,7 @@ func (a *Server) Forward(
 }
 
 // receiveInto writes what the client sends, and then ends its half of the connection.
-func receiveInto(conn net.Conn, stream *connect.BidiStream[shoalv1.ForwardRequest, shoalv1.ForwardResponse]) error {
+func receiveInto(conn net.Conn, stream rpc.BidiStream[shoalv1.ForwardRequest, shoalv1.ForwardResponse]) error {
 	for {
 		msg, err := stream.Receive()
 		if half, ok := conn.(interface{ CloseWrite() error }); ok && errors.Is(err, io.EOF) {

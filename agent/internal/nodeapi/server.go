@@ -16,8 +16,8 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/kernel"
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/flows"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/mover"
@@ -104,9 +104,9 @@ const maxMessage = 4 << 20
 func New(ctx context.Context, cfg Config) *Server {
 	a := &Server{cfg: cfg, ctx: ctx, lending: make(chan struct{}, maxLent)}
 	checks := connect.WithInterceptors(cfg.Check, peer.Owner{})
-	_, a.local = shoalv1connect.NewNodeHandler(a, peer.CompressLarge(), checks)
+	_, a.local = rpc.NewNodeHandler(a, peer.CompressLarge(), checks)
 	if a.forUsers = http.NotFoundHandler(); cfg.Check != nil {
-		_, a.forUsers = shoalv1connect.NewNodeHandler(a, peer.CompressLarge(), checks, connect.WithReadMaxBytes(maxMessage))
+		_, a.forUsers = rpc.NewNodeHandler(a, peer.CompressLarge(), checks, connect.WithReadMaxBytes(maxMessage))
 	}
 	return a
 }

@@ -51,13 +51,13 @@ func (s *sessions) find(id string) (runtime.Process, bool) {
 }
 
 // Signal sends a signal to what Exec runs.
-func (a *Server) Signal(ctx context.Context, req *connect.Request[shoalv1.SignalRequest]) (*connect.Response[shoalv1.SignalResponse], error) {
-	p, ok := a.sessions.find(req.Msg.Id)
+func (a *Server) Signal(ctx context.Context, req *shoalv1.SignalRequest) (*shoalv1.SignalResponse, error) {
+	p, ok := a.sessions.find(req.Id)
 	if !ok {
 		return nil, connect.NewError(connect.CodeNotFound, errors.New("the command has ended, or has not started yet"))
 	}
-	if err := p.Signal(int(req.Msg.Signal)); err != nil {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("send signal %d: %w", req.Msg.Signal, err))
+	if err := p.Signal(int(req.Signal)); err != nil {
+		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("send signal %d: %w", req.Signal, err))
 	}
-	return connect.NewResponse(&shoalv1.SignalResponse{}), nil
+	return &shoalv1.SignalResponse{}, nil
 }

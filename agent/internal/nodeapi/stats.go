@@ -17,9 +17,9 @@ import (
 )
 
 // Stats counts what the node's tasks have sent and received, or what its rules dropped.
-func (a *Server) Stats(ctx context.Context, req *connect.Request[shoalv1.StatsRequest]) (*connect.Response[shoalv1.StatsResponse], error) {
+func (a *Server) Stats(ctx context.Context, req *shoalv1.StatsRequest) (*shoalv1.StatsResponse, error) {
 	resp := &shoalv1.StatsResponse{Node: a.nodeName()}
-	if req.Msg.Drops {
+	if req.Drops {
 		by, err := a.cfg.Kernel.Drops(ctx)
 		if err != nil {
 			return nil, connect.NewError(connect.CodeInternal, fmt.Errorf("node %s: %w", a.nodeName(), err))
@@ -30,12 +30,12 @@ func (a *Server) Stats(ctx context.Context, req *connect.Request[shoalv1.StatsRe
 		slices.SortFunc(resp.Drops, func(a, b *shoalv1.StatsResponse_Drop) int {
 			return cmp.Or(strings.Compare(a.Network, b.Network), strings.Compare(a.Reason, b.Reason))
 		})
-		return connect.NewResponse(resp), nil
+		return resp, nil
 	}
 	resp.Machine = usage.Machine()
 	for id, st := range a.cfg.Tasks.Statuses() {
 		t, _, ok := a.cfg.Tasks.Find(id)
-		if !ok || st.PID == 0 || len(req.Msg.Tasks) > 0 && !slices.Contains(req.Msg.Tasks, id) {
+		if !ok || st.PID == 0 || len(req.Tasks) > 0 && !slices.Contains(req.Tasks, id) {
 			continue
 		}
 		s, err := usage.ReadStats(st.PID)
@@ -47,7 +47,7 @@ func (a *Server) Stats(ctx context.Context, req *connect.Request[shoalv1.StatsRe
 			cpu := uint64(u.CPU)
 			s.CpuNs, s.Memory, s.MemoryLimit, s.Pids, s.PidsLimit, s.ReadBytes, s.WriteBytes = &cpu, &u.Memory, u.MemoryLimit, &u.Pids, u.PidsLimit, u.ReadBytes, u.WriteBytes
 			s.CpuPeriods, s.ThrottledPeriods, s.ThrottledNs = u.Periods, u.ThrottledPeriods, uint64(u.Throttled)
-			if s.UserNs, s.KernelNs = uint64(u.User), uint64(u.Kernel); len(req.Msg.Tasks) == 1 { // it would swell a list
+			if s.UserNs, s.KernelNs = uint64(u.User), uint64(u.Kernel); len(req.Tasks) == 1 { // it would swell a list
 				s.MemoryStat = cgroup.Keyed(u.MemoryStat)
 			}
 		}
@@ -56,19 +56,19 @@ func (a *Server) Stats(ctx context.Context, req *connect.Request[shoalv1.StatsRe
 		resp.Tasks = append(resp.Tasks, s)
 	}
 	slices.SortFunc(resp.Tasks, func(a, b *shoalv1.StatsResponse_Task) int { return strings.Compare(a.Name, b.Name) })
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // Requests returns this node's counts of connections to a service in the last hour.
-func (a *Server) Requests(ctx context.Context, req *connect.Request[shoalv1.RequestsRequest]) (*connect.Response[shoalv1.RequestsResponse], error) {
-	if req.Msg.Service == "" {
+func (a *Server) Requests(ctx context.Context, req *shoalv1.RequestsRequest) (*shoalv1.RequestsResponse, error) {
+	if req.Service == "" {
 		return nil, apierr.Invalid("the request names no service: set its ID")
 	}
-	return connect.NewResponse(&shoalv1.RequestsResponse{Minutes: a.cfg.Requests(req.Msg.Service)}), nil
+	return &shoalv1.RequestsResponse{Minutes: a.cfg.Requests(req.Service)}, nil
 }
 
 // RouteStats returns the counts of the requests that this node's proxy has answered.
-func (a *Server) RouteStats(_ context.Context, req *connect.Request[shoalv1.RouteStatsRequest]) (
-	*connect.Response[shoalv1.RouteStatsResponse], error) {
-	return connect.NewResponse(a.cfg.RouteStats(req.Msg.Service)), nil
+func (a *Server) RouteStats(_ context.Context, req *shoalv1.RouteStatsRequest) (
+	*shoalv1.RouteStatsResponse, error) {
+	return a.cfg.RouteStats(req.Service), nil
 }

@@ -41,7 +41,7 @@ func (a *Server) adopted(ctx context.Context) error {
 }
 
 // Tasks are those of this node.
-func (a *Server) Tasks(ctx context.Context, _ *connect.Request[shoalv1.TasksRequest]) (*connect.Response[shoalv1.TasksResponse], error) {
+func (a *Server) Tasks(ctx context.Context, _ *shoalv1.TasksRequest) (*shoalv1.TasksResponse, error) {
 	if err := a.adopted(ctx); err != nil {
 		return nil, err
 	}
@@ -52,21 +52,21 @@ func (a *Server) Tasks(ctx context.Context, _ *connect.Request[shoalv1.TasksRequ
 			resp.Tasks = append(resp.Tasks, api.Task(t))
 		}
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // Wait answers when the task has ended.
-func (a *Server) Wait(ctx context.Context, req *connect.Request[shoalv1.WaitRequest]) (*connect.Response[shoalv1.WaitResponse], error) {
-	if _, err := a.task(ctx, req.Msg.Task); err != nil {
+func (a *Server) Wait(ctx context.Context, req *shoalv1.WaitRequest) (*shoalv1.WaitResponse, error) {
+	if _, err := a.task(ctx, req.Task); err != nil {
 		return nil, err
 	}
 	for {
-		_, st, ok := a.cfg.Tasks.Find(req.Msg.Task)
+		_, st, ok := a.cfg.Tasks.Find(req.Task)
 		if !ok || st.State.Ended() {
-			a.cfg.Tasks.MarkExitRead(req.Msg.Task)
-			return connect.NewResponse(&shoalv1.WaitResponse{Status: api.TaskStatus(st)}), nil
+			a.cfg.Tasks.MarkExitRead(req.Task)
+			return &shoalv1.WaitResponse{Status: api.TaskStatus(st)}, nil
 		}
-		if err := a.cfg.Tasks.Changed(ctx, req.Msg.Task, st); err != nil {
+		if err := a.cfg.Tasks.Changed(ctx, req.Task, st); err != nil {
 			return nil, err
 		}
 	}

@@ -21,21 +21,21 @@ import (
 )
 
 // Kill sends a signal to a task's program.
-func (a *Server) Kill(ctx context.Context, req *connect.Request[shoalv1.KillRequest]) (*connect.Response[shoalv1.KillResponse], error) {
-	t, err := a.task(ctx, req.Msg.Task)
+func (a *Server) Kill(ctx context.Context, req *shoalv1.KillRequest) (*shoalv1.KillResponse, error) {
+	t, err := a.task(ctx, req.Task)
 	if err != nil {
 		return nil, err
 	}
 	// Before the signal, or the program's end could be recorded first.
 	if here, _ := a.cfg.Tasks.Local(t.ID); here.Program.Running {
-		if n, err := spec.ParseSignal(req.Msg.GetSignal()); err == nil {
+		if n, err := spec.ParseSignal(req.GetSignal()); err == nil {
 			a.cfg.Journal.Container(t, "kill", "signal", strconv.Itoa(int(n)))
 		}
 	}
-	if req.Msg.GetLast() {
+	if req.GetLast() {
 		a.cfg.Tasks.LastRun(t.ID)
 	}
-	err = a.cfg.Runtime.Signal(ctx, t.ID, req.Msg.Signal)
+	err = a.cfg.Runtime.Signal(ctx, t.ID, req.Signal)
 	if errors.Is(err, runtime.ErrNotFound) {
 		err = errors.New("its program is not running")
 	}
@@ -43,20 +43,20 @@ func (a *Server) Kill(ctx context.Context, req *connect.Request[shoalv1.KillRequ
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("kill task %s: %w", t.Name, err))
 	}
 	a.cfg.Tasks.Resumed(t.ID)
-	return connect.NewResponse(&shoalv1.KillResponse{}), nil
+	return &shoalv1.KillResponse{}, nil
 }
 
 // psTimeout bounds a run of ps(1), which reads /proc once.
 const psTimeout = 10 * time.Second
 
 // Top lists the processes of a task.
-func (a *Server) Top(ctx context.Context, req *connect.Request[shoalv1.TopRequest]) (*connect.Response[shoalv1.TopResponse], error) {
-	t, err := a.task(ctx, req.Msg.Task)
+func (a *Server) Top(ctx context.Context, req *shoalv1.TopRequest) (*shoalv1.TopResponse, error) {
+	t, err := a.task(ctx, req.Task)
 	if err != nil {
 		return nil, err
 	}
 	_, st, _ := a.cfg.Tasks.Find(t.ID)
-	fail := func(err error) (*connect.Response[shoalv1.TopResponse], error) {
+	fail := func(err error) (*shoalv1.TopResponse, error) {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("top of task %s: %w", t.Name, err))
 	}
 	if st.PID == 0 {
@@ -66,7 +66,7 @@ func (a *Server) Top(ctx context.Context, req *connect.Request[shoalv1.TopReques
 	if err != nil {
 		return fail(fmt.Errorf("node %s has no ps command: install procps there", a.nodeName()))
 	}
-	args := req.Msg.Args
+	args := req.Args
 	if len(args) == 0 {
 		args = []string{"-ef"}
 	}
@@ -83,7 +83,7 @@ func (a *Server) Top(ctx context.Context, req *connect.Request[shoalv1.TopReques
 	if err != nil {
 		return fail(err)
 	}
-	return connect.NewResponse(&shoalv1.TopResponse{Lines: lines}), nil
+	return &shoalv1.TopResponse{Lines: lines}, nil
 }
 
 // ofProcesses keeps the lines of ps that are of some processes, and the first, which

@@ -11,9 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/msgio"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/backup"
@@ -61,7 +60,7 @@ func (a *Server) VolumeUsers(ctx context.Context, name string, running bool) ([]
 }
 
 // VolumeRead sends the changes of a volume to the node that it is moved to.
-func (a *Server) VolumeRead(ctx context.Context, stream *connect.BidiStream[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse]) error {
+func (a *Server) VolumeRead(ctx context.Context, stream rpc.BidiStream[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse]) error {
 	return a.cfg.Mover.Serve(ctx, stream)
 }
 
@@ -71,15 +70,15 @@ func wireVolume(v volume.Volume, used []string) *shoalv1.Volume {
 }
 
 // VolumeList lists the node's volumes.
-func (a *Server) VolumeList(ctx context.Context, req *connect.Request[shoalv1.VolumeListRequest]) (*connect.Response[shoalv1.VolumeListResponse], error) {
+func (a *Server) VolumeList(ctx context.Context, req *shoalv1.VolumeListRequest) (*shoalv1.VolumeListResponse, error) {
 	s, err := a.volumeStore()
 	if err != nil {
 		return nil, err
 	}
-	located, needed, err := a.cfg.Mover.Ask(ctx, req.Msg.GetLocate(), req.Msg.GetNeeds())
+	located, needed, err := a.cfg.Mover.Ask(ctx, req.GetLocate(), req.GetNeeds())
 	resp := &shoalv1.VolumeListResponse{Node: a.nodeName(), Located: located, Unanswered: err != nil}
-	if len(req.Msg.GetLocate()) > 0 {
-		return connect.NewResponse(resp), nil
+	if len(req.GetLocate()) > 0 {
+		return resp, nil
 	}
 	vs, warnings, err := s.ListAll(ctx)
 	if err != nil {
@@ -95,16 +94,16 @@ func (a *Server) VolumeList(ctx context.Context, req *connect.Request[shoalv1.Vo
 		_, w.Needed = slices.BinarySearch(needed, v.Name)
 		resp.Volumes = append(resp.Volumes, w)
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // VolumeCreate makes a volume; one that is there is as good.
-func (a *Server) VolumeCreate(ctx context.Context, req *connect.Request[shoalv1.VolumeCreateRequest]) (*connect.Response[shoalv1.VolumeCreateResponse], error) {
+func (a *Server) VolumeCreate(ctx context.Context, req *shoalv1.VolumeCreateRequest) (*shoalv1.VolumeCreateResponse, error) {
 	s, err := a.volumeStore()
 	if err != nil {
 		return nil, err
 	}
-	name := req.Msg.Name
+	name := req.Name
 	if name == "" {
 		var b [32]byte
 		_, _ = rand.Read(b[:])
@@ -114,59 +113,57 @@ func (a *Server) VolumeCreate(ctx context.Context, req *connect.Request[shoalv1.
 		return nil, apierr.Invalid("%s", err)
 	}
 	v, _, err := s.CreateWith(volume.Volume{
-		Name: name, Labels: req.Msg.GetLabels(), Options: req.Msg.GetOptions(),
-		Plugin: spec.VolumePlugin(req.Msg.GetDriver()),
+		Name: name, Labels: req.GetLabels(), Options: req.GetOptions(),
+		Plugin: spec.VolumePlugin(req.GetDriver()),
 	})
 	if err != nil {
 		return nil, imageError(err)
 	}
 	a.cfg.Mover.Tell(ctx)
-	return connect.NewResponse(&shoalv1.VolumeCreateResponse{Volume: wireVolume(v, nil)}), nil
+	return &shoalv1.VolumeCreateResponse{Volume: wireVolume(v, nil)}, nil
 }
 
 // VolumeKeep has anonymous volumes outlast their task. It ignores those that were never made.
-func (a *Server) VolumeKeep(
-	_ context.Context, req *connect.Request[shoalv1.VolumeKeepRequest],
-) (*connect.Response[shoalv1.VolumeKeepResponse], error) {
+func (a *Server) VolumeKeep(_ context.Context, req *shoalv1.VolumeKeepRequest) (*shoalv1.VolumeKeepResponse, error) {
 	s, err := a.volumeStore()
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range req.Msg.GetNames() {
+	for _, name := range req.GetNames() {
 		if err := s.Keep(name); err != nil && !errors.Is(err, volume.ErrNotFound) {
 			return nil, imageError(err)
 		}
 	}
-	return connect.NewResponse(&shoalv1.VolumeKeepResponse{}), nil
+	return &shoalv1.VolumeKeepResponse{}, nil
 }
 
 // VolumeRemove takes a volume and its data away, unless a task has it.
-func (a *Server) VolumeRemove(ctx context.Context, req *connect.Request[shoalv1.VolumeRemoveRequest]) (*connect.Response[shoalv1.VolumeRemoveResponse], error) {
+func (a *Server) VolumeRemove(ctx context.Context, req *shoalv1.VolumeRemoveRequest) (*shoalv1.VolumeRemoveResponse, error) {
 	s, err := a.volumeStore()
 	if err != nil {
 		return nil, err
 	}
 	defer a.cfg.Mover.Tell(ctx)
-	err = s.RemoveUnused(ctx, req.Msg.GetName(), a.volumeBlockers(req.Msg.GetName(), false))
+	err = s.RemoveUnused(ctx, req.GetName(), a.volumeBlockers(req.GetName(), false))
 	if errors.Is(err, volume.ErrNotFound) { // the user gives up a volume that is lost
-		if was, failed := s.Unguard(req.Msg.GetName()); was {
+		if was, failed := s.Unguard(req.GetName()); was {
 			err = failed
 		}
 	}
-	if err != nil && (!req.Msg.Force || !errors.Is(err, volume.ErrNotFound)) {
+	if err != nil && (!req.Force || !errors.Is(err, volume.ErrNotFound)) {
 		return nil, imageError(err)
 	}
-	return connect.NewResponse(&shoalv1.VolumeRemoveResponse{}), nil
+	return &shoalv1.VolumeRemoveResponse{}, nil
 }
 
 // VolumeExport writes the files of a volume as a tar archive.
-func (a *Server) VolumeExport(ctx context.Context, req *connect.Request[shoalv1.VolumeExportRequest], stream *connect.ServerStream[shoalv1.VolumeExportResponse]) error {
+func (a *Server) VolumeExport(ctx context.Context, req *shoalv1.VolumeExportRequest, stream rpc.ServerStream[shoalv1.VolumeExportResponse]) error {
 	s, err := a.volumeStore()
 	if err != nil {
 		return err
 	}
 	export := backup.Export{
-		Store: s, Volume: req.Msg.GetName(), NoPause: req.Msg.GetNoPause(), TempDir: req.Msg.GetTempDir(),
+		Store: s, Volume: req.GetName(), NoPause: req.GetNoPause(), TempDir: req.GetTempDir(),
 		Note: func(text string) error { return stream.Send(&shoalv1.VolumeExportResponse{Note: text}) },
 		Warn: func(text string) error { return stream.Send(&shoalv1.VolumeExportResponse{Warning: text}) },
 		Log:  a.cfg.Log,
@@ -204,7 +201,7 @@ func (a *Server) backupTasks(ctx context.Context) (out []backup.Task) {
 
 // VolumeImport replaces the files of a volume by those of a tar archive. The volume may belong
 // to tasks that have ended, not to one that runs.
-func (a *Server) VolumeImport(ctx context.Context, stream *connect.ClientStream[shoalv1.VolumeImportRequest]) (*connect.Response[shoalv1.VolumeImportResponse], error) {
+func (a *Server) VolumeImport(ctx context.Context, stream rpc.ClientStream[shoalv1.VolumeImportRequest]) (*shoalv1.VolumeImportResponse, error) {
 	s, err := a.volumeStore()
 	if err != nil {
 		return nil, err
@@ -234,7 +231,7 @@ func (a *Server) VolumeImport(ctx context.Context, stream *connect.ClientStream[
 	if _, err := s.Unguard(name); err != nil { // the archive may be empty; the managers guard the volume again
 		return nil, imageError(err)
 	}
-	return connect.NewResponse(&shoalv1.VolumeImportResponse{}), nil
+	return &shoalv1.VolumeImportResponse{}, nil
 }
 
 // idleVolume unmounts a volume with options again that no task has.

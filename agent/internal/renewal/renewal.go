@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/identity"
@@ -22,8 +20,8 @@ import (
 
 // Managers is the call that a Renewer makes to the leader.
 type Managers interface {
-	RenewCertificate(context.Context, *connect.Request[shoalv1.RenewCertificateRequest]) (
-		*connect.Response[shoalv1.RenewCertificateResponse], error)
+	RenewCertificate(context.Context, *shoalv1.RenewCertificateRequest) (
+		*shoalv1.RenewCertificateResponse, error)
 }
 
 // Manager starts and stops the node's manager. See manager.Host.
@@ -154,18 +152,18 @@ func (c *Renewer) mindCertificate(ctx context.Context) error {
 func (c *Renewer) renew(ctx context.Context, otherRole bool) error {
 	ctx, cancel := context.WithTimeout(ctx, certTimeout)
 	defer cancel()
-	resp, err := c.cfg.Managers.RenewCertificate(ctx, connect.NewRequest(&shoalv1.RenewCertificateRequest{Node: c.cfg.Self().NodeID}))
+	resp, err := c.cfg.Managers.RenewCertificate(ctx, &shoalv1.RenewCertificateRequest{Node: c.cfg.Self().NodeID})
 	if err != nil {
 		return fmt.Errorf("renew this node's certificate: %w", err)
 	}
-	if err := c.cfg.Credentials.Set(resp.Msg.Certificate.GetChain(), resp.Msg.Certificate.GetRoots()); err != nil {
+	if err := c.cfg.Credentials.Set(resp.Certificate.GetChain(), resp.Certificate.GetRoots()); err != nil {
 		return fmt.Errorf("renew this node's certificate: the managers' answer: %w", err)
 	}
 	if otherRole {
 		// Others know this node by the old one on the connections that it made.
 		c.cfg.Redial()
 	}
-	c.renewed = resp.Msg
+	c.renewed = resp
 	return nil
 }
 

@@ -12,8 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -40,8 +38,8 @@ const (
 
 // Managers is the call that a Reporter makes to the leader.
 type Managers interface {
-	Report(context.Context, *connect.Request[shoalv1.ReportRequest]) (
-		*connect.Response[shoalv1.ReportResponse], error)
+	Report(context.Context, *shoalv1.ReportRequest) (
+		*shoalv1.ReportResponse, error)
 }
 
 // Config is what a Reporter knows from the beginning.
@@ -214,12 +212,12 @@ func (r *Reporter) report(ctx context.Context, node Node, wanted bool) error {
 	ctx, cancel := context.WithTimeout(ctx, r.Stretch(a.Patience(reportTimeout)))
 	defer cancel()
 	ended := r.ask(cancel)
-	resp, err := r.cfg.Managers.Report(ctx, connect.NewRequest(req))
+	resp, err := r.cfg.Managers.Report(ctx, req)
 	if ended(err); err != nil {
 		return err
 	}
 	r.last = req
-	node.Reported(req, resp.Msg)
+	node.Reported(req, resp)
 	if examined {
 		r.setKnown()
 	}

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
@@ -24,12 +22,12 @@ type leader struct {
 	gone    atomic.Bool
 }
 
-func (l *leader) Report(context.Context, *connect.Request[shoalv1.ReportRequest]) (*connect.Response[shoalv1.ReportResponse], error) {
+func (l *leader) Report(context.Context, *shoalv1.ReportRequest) (*shoalv1.ReportResponse, error) {
 	if l.gone.Load() {
 		return nil, errors.New("no leader")
 	}
 	l.reports.Add(1)
-	return connect.NewResponse(&shoalv1.ReportResponse{}), nil
+	return &shoalv1.ReportResponse{}, nil
 }
 
 type noTasks struct{}

@@ -11,14 +11,14 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // Bring has the managers of a cluster take over the containers and networks of a node that has just joined them. It
 // returns the containers as that cluster has them.
 func Bring(
-	ctx context.Context, own shoalv1connect.ControlClient, managers []shoalv1connect.ControlClient, node string,
+	ctx context.Context, own rpc.ControlClient, managers []rpc.ControlClient, node string,
 ) ([]spec.Task, error) {
 	tasks, nets, err := holdings(ctx, own)
 	if err != nil {
@@ -29,9 +29,9 @@ func Bring(
 	})
 	err = errors.New("no manager is known")
 	for _, m := range managers { // one of them leads
-		var resp *connect.Response[shoalv1.AdoptResponse]
+		var resp *shoalv1.AdoptResponse
 		if resp, err = adopt(ctx, m, &shoalv1.AdoptRequest{Node: node, Networks: nets, Tasks: tasks}); err == nil {
-			return toTasks(resp.Msg.Tasks)
+			return toTasks(resp.Tasks)
 		}
 		if connect.CodeOf(err) != connect.CodeUnavailable {
 			break
@@ -45,8 +45,8 @@ func Bring(
 }
 
 // adopt repeats a request without the field that a leader below levels.Engines refuses.
-func adopt(ctx context.Context, m shoalv1connect.ControlClient, r *shoalv1.AdoptRequest) (*connect.Response[shoalv1.AdoptResponse], error) {
-	resp, err := m.Adopt(ctx, connect.NewRequest(r))
+func adopt(ctx context.Context, m rpc.ControlClient, r *shoalv1.AdoptRequest) (*shoalv1.AdoptResponse, error) {
+	resp, err := m.Adopt(ctx, r)
 	asked := func(n *shoalv1.Network) bool { return n.GetAsked() != nil }
 	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !slices.ContainsFunc(r.GetNetworks(), asked) {
 		return resp, err
@@ -54,7 +54,7 @@ func adopt(ctx context.Context, m shoalv1connect.ControlClient, r *shoalv1.Adopt
 	for _, n := range r.GetNetworks() {
 		n.Asked = nil
 	}
-	return m.Adopt(ctx, connect.NewRequest(r))
+	return m.Adopt(ctx, r)
 }
 
 func toTasks(wire []*shoalv1.Task) (out []spec.Task, _ error) {

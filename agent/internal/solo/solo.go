@@ -12,10 +12,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/spec"
@@ -65,20 +63,20 @@ func freePort(ctx context.Context, after int) (int, error) {
 }
 
 // holdings returns the containers and networks that a node on its own has.
-func holdings(ctx context.Context, own shoalv1connect.ControlClient) ([]*shoalv1.Task, []*shoalv1.Network, error) {
-	tasks, err := own.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{All: true}))
-	nets, other := own.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{}))
+func holdings(ctx context.Context, own rpc.ControlClient) ([]*shoalv1.Task, []*shoalv1.Network, error) {
+	tasks, err := own.ListTasks(ctx, &shoalv1.ListTasksRequest{All: true})
+	nets, other := own.ListNetworks(ctx, &shoalv1.ListNetworksRequest{})
 	if err = cmp.Or(err, other); err != nil {
 		return nil, nil, errors.Join(errors.New("can't list this node's own containers"), err)
 	}
-	return slices.DeleteFunc(tasks.Msg.GetTasks(), func(t *shoalv1.Task) bool { return t.GetDesired() == spec.DesiredRemove }),
-		slices.DeleteFunc(nets.Msg.GetNetworks(), func(n *shoalv1.Network) bool {
+	return slices.DeleteFunc(tasks.GetTasks(), func(t *shoalv1.Task) bool { return t.GetDesired() == spec.DesiredRemove }),
+		slices.DeleteFunc(nets.GetNetworks(), func(n *shoalv1.Network) bool {
 			return slices.Contains([]string{spec.DefaultNetwork, spec.HostNetwork, spec.NoneNetwork}, n.GetName())
 		}), nil
 }
 
 // Holdings names the containers and networks that a node on its own has; "" if it has none.
-func Holdings(ctx context.Context, own shoalv1connect.ControlClient) (string, error) {
+func Holdings(ctx context.Context, own rpc.ControlClient) (string, error) {
 	tasks, nets, err := holdings(ctx, own)
 	var names []string
 	for _, t := range tasks {

@@ -17,7 +17,7 @@ import (
 func (n *Node) Blobs(ctx context.Context, ids []string) ([]spec.Blob, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	resp, err := n.cfg.Managers.TaskBlobs(ctx, connect.NewRequest(&shoalv1.TaskBlobsRequest{Node: n.cfg.Self().NodeID, Ids: ids}))
+	resp, err := n.cfg.Managers.TaskBlobs(ctx, &shoalv1.TaskBlobsRequest{Node: n.cfg.Self().NodeID, Ids: ids})
 	switch connect.CodeOf(err) {
 	case connect.CodeNotFound, connect.CodePermissionDenied:
 		if err != nil {
@@ -27,11 +27,11 @@ func (n *Node) Blobs(ctx context.Context, ids []string) ([]spec.Blob, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(resp.Msg.Blobs) != len(ids) {
-		return nil, fmt.Errorf("received %d secrets and configs of %d", len(resp.Msg.Blobs), len(ids))
+	if len(resp.Blobs) != len(ids) {
+		return nil, fmt.Errorf("received %d secrets and configs of %d", len(resp.Blobs), len(ids))
 	}
 	var out []spec.Blob
-	for i, b := range resp.Msg.Blobs {
+	for i, b := range resp.Blobs {
 		if b.GetId() != ids[i] {
 			return nil, fmt.Errorf("received secret or config %s instead of %s", b.GetId(), ids[i])
 		}

@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/internal/node/assignment"
@@ -22,8 +20,8 @@ import (
 
 // Managers is the call that a Node makes to the leader.
 type Managers interface {
-	TaskBlobs(context.Context, *connect.Request[shoalv1.TaskBlobsRequest]) (
-		*connect.Response[shoalv1.TaskBlobsResponse], error)
+	TaskBlobs(context.Context, *shoalv1.TaskBlobsRequest) (
+		*shoalv1.TaskBlobsResponse, error)
 }
 
 // Tasks are the tasks whose endpoints a Node publishes. See runner.Tasks.

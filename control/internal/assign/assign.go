@@ -6,13 +6,12 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/internal/liveness"
 	"github.com/shoalnet/shoal/control/internal/trust"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -58,26 +57,26 @@ type assigner struct {
 }
 
 // Assignments streams a node's assignment while this manager leads.
-func (s *Streams) Assignments(ctx context.Context, req *connect.Request[shoalv1.AssignmentsRequest], stream *connect.ServerStream[shoalv1.AssignmentsResponse]) error {
+func (s *Streams) Assignments(ctx context.Context, req *shoalv1.AssignmentsRequest, stream rpc.ServerStream[shoalv1.AssignmentsResponse]) error {
 	term, err := s.h.Term()
 	if err != nil {
 		return err
 	}
-	a := &assigner{req: req.Msg, largeAbove: s.cfg.LargeAbove}
+	a := &assigner{req: req, largeAbove: s.cfg.LargeAbove}
 	alive := time.NewTimer(s.cfg.Alive)
 	defer alive.Stop()
 	var rest time.Duration // as the node was told
 	var ended <-chan struct{}
 	for silent := false; ; {
-		changed, listed := s.cfg.NextOf(req.Msg.Node)
+		changed, listed := s.cfg.NextOf(req.Node)
 		var msg *shoalv1.AssignmentsResponse
 		s.h.Read(func(st *state.State) { msg, err = a.next(st, time.Now()) })
 		if err != nil {
 			return leader.Error(err)
 		}
 		if msg == nil && silent {
-			if rest, ended = 0, nil; req.Msg.GetRests() {
-				rest, ended = s.cfg.Rest(req.Msg.GetNode())
+			if rest, ended = 0, nil; req.GetRests() {
+				rest, ended = s.cfg.Rest(req.GetNode())
 			}
 			msg = &shoalv1.AssignmentsResponse{Index: a.sent, Unchanged: true, RestMs: rest.Milliseconds()}
 		} else if msg != nil {

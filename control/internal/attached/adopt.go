@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
@@ -24,10 +22,7 @@ const (
 )
 
 // Adopt takes over the containers and bridge networks that a node had before it joined. It takes all or none.
-func (s *Containers) Adopt(
-	ctx context.Context, req *connect.Request[shoalv1.AdoptRequest],
-) (*connect.Response[shoalv1.AdoptResponse], error) {
-	r := req.Msg
+func (s *Containers) Adopt(ctx context.Context, r *shoalv1.AdoptRequest) (*shoalv1.AdoptResponse, error) {
 	if max(len(r.Tasks), len(r.Networks)) > maxAdopted {
 		return nil, leader.Invalid(fmt.Errorf("a node can bring %d containers and as many networks: remove some", maxAdopted))
 	}
@@ -62,7 +57,7 @@ func (s *Containers) Adopt(
 			resp.Tasks = append(resp.Tasks, api.Task(*res.Task))
 		}
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // adoption returns the commands of a request, which it has tried on a copy of the state.

@@ -52,8 +52,8 @@ const (
 
 // ChangeAttached creates, changes or removes an attached container of the calling node. The caller
 // may be a worker, so each command is built here, from the fields that attaching needs.
-func (s *Containers) ChangeAttached(ctx context.Context, req *connect.Request[shoalv1.ChangeAttachedRequest]) (*connect.Response[shoalv1.ChangeAttachedResponse], error) {
-	c := attachChange{node: req.Msg.GetNode()}
+func (s *Containers) ChangeAttached(ctx context.Context, req *shoalv1.ChangeAttachedRequest) (*shoalv1.ChangeAttachedResponse, error) {
+	c := attachChange{node: req.GetNode()}
 	if err := s.h.Verify(); err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (s *Containers) ChangeAttached(ctx context.Context, req *connect.Request[sh
 	}
 	var cmd state.Command
 	var err error
-	s.h.Read(func(st *state.State) { cmd, err = c.command(st, req.Msg) })
+	s.h.Read(func(st *state.State) { cmd, err = c.command(st, req) })
 	if err != nil {
 		if connect.CodeOf(err) == connect.CodeUnknown {
 			err = leader.Error(err)
@@ -70,7 +70,7 @@ func (s *Containers) ChangeAttached(ctx context.Context, req *connect.Request[sh
 		return nil, err
 	}
 	if c.same {
-		return connect.NewResponse(&shoalv1.ChangeAttachedResponse{Refused: c.refused}), nil
+		return &shoalv1.ChangeAttachedResponse{Refused: c.refused}, nil
 	}
 	res, err := s.h.Propose(ctx, cmd)
 	if made := cmd.CreateTask; made != nil {
@@ -87,7 +87,7 @@ func (s *Containers) ChangeAttached(ctx context.Context, req *connect.Request[sh
 	if res.Task != nil {
 		task = api.Task(*res.Task)
 	}
-	return connect.NewResponse(&shoalv1.ChangeAttachedResponse{Task: task, Refused: c.refused}), nil
+	return &shoalv1.ChangeAttachedResponse{Task: task, Refused: c.refused}, nil
 }
 
 // spendAttaching takes one change from a node's budget, and waits until there is one. The budget

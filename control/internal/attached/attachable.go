@@ -6,8 +6,6 @@ import (
 	"net/netip"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
@@ -51,8 +49,8 @@ func (s *Containers) readUntil(ctx context.Context, limit time.Duration, look fu
 }
 
 // ListAttachable lists the networks to which a node may attach containers.
-func (s *Containers) ListAttachable(ctx context.Context, req *connect.Request[shoalv1.ListAttachableRequest]) (*connect.Response[shoalv1.ListAttachableResponse], error) {
-	r, resp := req.Msg, &shoalv1.ListAttachableResponse{}
+func (s *Containers) ListAttachable(ctx context.Context, r *shoalv1.ListAttachableRequest) (*shoalv1.ListAttachableResponse, error) {
+	resp := &shoalv1.ListAttachableResponse{}
 	var nets []spec.Network
 	err := s.readUntil(ctx, awaitNetworks, func(st *state.State) (bool, error) {
 		if r.GetRef() != "" {
@@ -77,12 +75,12 @@ func (s *Containers) ListAttachable(ctx context.Context, req *connect.Request[sh
 		n.Labels = nil // attaching doesn't need them
 		resp.Networks = append(resp.Networks, api.Network(n))
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // ListAttached lists a node's attached containers.
-func (s *Containers) ListAttached(ctx context.Context, req *connect.Request[shoalv1.ListAttachedRequest]) (*connect.Response[shoalv1.ListAttachedResponse], error) {
-	r, resp := req.Msg, &shoalv1.ListAttachedResponse{}
+func (s *Containers) ListAttached(ctx context.Context, r *shoalv1.ListAttachedRequest) (*shoalv1.ListAttachedResponse, error) {
+	resp := &shoalv1.ListAttachedResponse{}
 	var tasks []spec.Task
 	err := s.readUntil(ctx, awaitTask, func(st *state.State) (bool, error) {
 		if r.GetTask() == "" {
@@ -101,7 +99,7 @@ func (s *Containers) ListAttached(ctx context.Context, req *connect.Request[shoa
 	for _, t := range tasks {
 		resp.Tasks = append(resp.Tasks, api.Task(t))
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 func toOwner(o *shoalv1.Owner) spec.Owner {
@@ -110,8 +108,8 @@ func toOwner(o *shoalv1.Owner) spec.Owner {
 
 // OfferAddress names a free address, for Docker, which needs one before it names the container.
 // Offers go down the subnet, so that two nodes get different ones. Allocation goes up.
-func (s *Containers) OfferAddress(_ context.Context, req *connect.Request[shoalv1.OfferAddressRequest]) (*connect.Response[shoalv1.OfferAddressResponse], error) {
-	r, resp := req.Msg, &shoalv1.OfferAddressResponse{}
+func (s *Containers) OfferAddress(_ context.Context, r *shoalv1.OfferAddressRequest) (*shoalv1.OfferAddressResponse, error) {
+	resp := &shoalv1.OfferAddressResponse{}
 	subnet, err := netip.ParsePrefix(r.GetSubnet())
 	if err != nil {
 		return nil, leader.Invalid(fmt.Errorf("subnet: %w", err))
@@ -132,5 +130,5 @@ func (s *Containers) OfferAddress(_ context.Context, req *connect.Request[shoalv
 		}
 		return err
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }

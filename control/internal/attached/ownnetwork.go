@@ -25,12 +25,10 @@ const (
 )
 
 // ListOwnNetworks returns a node's bridges, or one network that its containers may be on.
-func (s *Containers) ListOwnNetworks(
-	_ context.Context, req *connect.Request[shoalv1.ListOwnNetworksRequest],
-) (*connect.Response[shoalv1.ListOwnNetworksResponse], error) {
+func (s *Containers) ListOwnNetworks(_ context.Context, req *shoalv1.ListOwnNetworksRequest) (*shoalv1.ListOwnNetworksResponse, error) {
 	resp := &shoalv1.ListOwnNetworksResponse{}
-	err := s.judge(req.Msg.GetNode(), func(o owner) error {
-		if ref := req.Msg.GetRef(); ref != "" {
+	err := s.judge(req.GetNode(), func(o owner) error {
+		if ref := req.GetRef(); ref != "" {
 			n, err := o.network(ref)
 			if n.Node == "" {
 				n.Labels = nil // attaching doesn't need them
@@ -43,23 +41,23 @@ func (s *Containers) ListOwnNetworks(
 		}
 		return nil
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // ChangeOwnNetwork creates or removes a bridge of the calling node, which may be a worker.
 func (s *Containers) ChangeOwnNetwork(
-	ctx context.Context, req *connect.Request[shoalv1.ChangeOwnNetworkRequest],
-) (*connect.Response[shoalv1.ChangeOwnNetworkResponse], error) {
-	node, resp := req.Msg.GetNode(), &shoalv1.ChangeOwnNetworkResponse{}
+	ctx context.Context, req *shoalv1.ChangeOwnNetworkRequest,
+) (*shoalv1.ChangeOwnNetworkResponse, error) {
+	node, resp := req.GetNode(), &shoalv1.ChangeOwnNetworkResponse{}
 	if err := s.spendAttaching(ctx, node); err != nil {
 		return nil, err
 	}
-	if r := req.Msg.GetCreate(); r != nil {
+	if r := req.GetCreate(); r != nil {
 		n, err := s.createBridge(ctx, node, r)
 		resp.Network = n
-		return connect.NewResponse(resp), err
+		return resp, err
 	}
-	id := req.Msg.GetRemove()
+	id := req.GetRemove()
 	err := s.judge(node, func(o owner) error {
 		if !slices.ContainsFunc(o.bridges(), func(n spec.Network) bool { return n.ID == id }) {
 			return &state.NotFoundError{Kind: "bridge of this node", Ref: id}
@@ -67,9 +65,9 @@ func (s *Containers) ChangeOwnNetwork(
 		return nil
 	})
 	if err == nil {
-		_, err = s.networks.RemoveNetwork(ctx, connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: id}))
+		_, err = s.networks.RemoveNetwork(ctx, &shoalv1.RemoveNetworkRequest{Ref: id})
 	}
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 func (s *Containers) createBridge(ctx context.Context, node string, r *shoalv1.CreateNetworkRequest) (*shoalv1.Network, error) {

@@ -24,10 +24,8 @@ const (
 
 // ChangeOwnTask creates, changes or removes a task of the calling node. The caller may be a worker, which can run and end
 // any program on its machine anyway. It must gain nothing else.
-func (s *Containers) ChangeOwnTask(
-	ctx context.Context, req *connect.Request[shoalv1.ChangeOwnTaskRequest],
-) (*connect.Response[shoalv1.ChangeOwnTaskResponse], error) {
-	r, resp := req.Msg, &shoalv1.ChangeOwnTaskResponse{}
+func (s *Containers) ChangeOwnTask(ctx context.Context, r *shoalv1.ChangeOwnTaskRequest) (*shoalv1.ChangeOwnTaskResponse, error) {
+	resp := &shoalv1.ChangeOwnTaskResponse{}
 	if r.GetChange() == nil {
 		return nil, leader.Invalid(errors.New("the request has no change"))
 	}
@@ -37,25 +35,25 @@ func (s *Containers) ChangeOwnTask(
 	if create := r.GetCreate(); create != nil {
 		t, err := s.createOwn(ctx, r.GetNode(), create)
 		resp.Task = t
-		return connect.NewResponse(resp), err
+		return resp, err
 	}
 	err := s.judge(r.GetNode(), func(o owner) error { return o.mayChange(r) })
 	switch {
 	case err != nil:
 	case r.GetStart() != nil:
-		_, err = s.tasks.StartTask(ctx, connect.NewRequest(r.GetStart()))
+		_, err = s.tasks.StartTask(ctx, r.GetStart())
 	case r.GetStop() != nil:
-		_, err = s.tasks.StopTask(ctx, connect.NewRequest(r.GetStop()))
+		_, err = s.tasks.StopTask(ctx, r.GetStop())
 	case r.GetRename() != nil:
-		_, err = s.tasks.RenameTask(ctx, connect.NewRequest(r.GetRename()))
+		_, err = s.tasks.RenameTask(ctx, r.GetRename())
 	case r.GetUpdate() != nil:
-		_, err = s.tasks.UpdateTask(ctx, connect.NewRequest(r.GetUpdate()))
+		_, err = s.tasks.UpdateTask(ctx, r.GetUpdate())
 	case r.GetConnect() != nil:
-		_, err = s.networks.ConnectNetwork(ctx, connect.NewRequest(r.GetConnect()))
+		_, err = s.networks.ConnectNetwork(ctx, r.GetConnect())
 	default:
-		_, err = s.networks.DisconnectNetwork(ctx, connect.NewRequest(r.GetDisconnect()))
+		_, err = s.networks.DisconnectNetwork(ctx, r.GetDisconnect())
 	}
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 func (s *Containers) createOwn(ctx context.Context, node string, r *shoalv1.CreateTaskRequest) (*shoalv1.Task, error) {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -14,13 +12,13 @@ import (
 
 // NoteRemoteChange records that a call at one node's Docker socket has changed a container of another node.
 func (s *Containers) NoteRemoteChange(
-	ctx context.Context, req *connect.Request[shoalv1.NoteRemoteChangeRequest],
-) (*connect.Response[shoalv1.NoteRemoteChangeResponse], error) {
-	in := req.Msg.GetChange()
+	ctx context.Context, req *shoalv1.NoteRemoteChangeRequest,
+) (*shoalv1.NoteRemoteChangeResponse, error) {
+	in := req.GetChange()
 	clip := func(text string) string { return leader.Clip(text, leader.MaxWord) }
 	_, err := s.h.Propose(ctx, state.Command{NoteRemoteChange: &spec.RemoteChange{
 		Task: clip(in.GetTask()), Name: clip(in.GetName()), Action: clip(in.GetAction()), Node: clip(in.GetNode()),
 		From: clip(in.GetFrom()), Replica: in.GetReplica(), At: time.Now().UnixMilli(),
 	}})
-	return connect.NewResponse(&shoalv1.NoteRemoteChangeResponse{}), err
+	return &shoalv1.NoteRemoteChangeResponse{}, err
 }

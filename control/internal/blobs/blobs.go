@@ -9,11 +9,10 @@ import (
 	"maps"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/routes/onleader/routecerts"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -54,12 +53,12 @@ func FromRequest(in *shoalv1.Blob, id string) (spec.Blob, error) {
 }
 
 // CreateBlob creates a secret or config.
-func (s *Blobs) CreateBlob(ctx context.Context, req *connect.Request[shoalv1.CreateBlobRequest]) (*connect.Response[shoalv1.CreateBlobResponse], error) {
-	b, err := FromRequest(req.Msg.Blob, leader.RequestID("", req.Header()))
+func (s *Blobs) CreateBlob(ctx context.Context, req *shoalv1.CreateBlobRequest) (*shoalv1.CreateBlobResponse, error) {
+	b, err := FromRequest(req.Blob, leader.RequestID("", rpc.Incoming(ctx)))
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.h.CreateOnce(ctx, req.Header(), state.Command{CreateBlob: &state.CreateBlob{Blob: b}}, s.h.Propose)
+	res, err := s.h.CreateOnce(ctx, rpc.Incoming(ctx), state.Command{CreateBlob: &state.CreateBlob{Blob: b}}, s.h.Propose)
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Blob(b.Kind, b.ID)
 		res.Blob = &v
@@ -67,38 +66,38 @@ func (s *Blobs) CreateBlob(ctx context.Context, req *connect.Request[shoalv1.Cre
 	}); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.CreateBlobResponse{Blob: shown(*res.Blob)}), nil
+	return &shoalv1.CreateBlobResponse{Blob: shown(*res.Blob)}, nil
 }
 
 // UpdateBlob changes the labels of a secret or config.
-func (s *Blobs) UpdateBlob(ctx context.Context, req *connect.Request[shoalv1.UpdateBlobRequest]) (*connect.Response[shoalv1.UpdateBlobResponse], error) {
-	kind, err := blobKind(req.Msg.Kind)
+func (s *Blobs) UpdateBlob(ctx context.Context, req *shoalv1.UpdateBlobRequest) (*shoalv1.UpdateBlobResponse, error) {
+	kind, err := blobKind(req.Kind)
 	if err != nil {
 		return nil, err
 	}
-	if len(req.Msg.Data) > 0 && !leader.CallOf(ctx).Repeats() {
+	if len(req.Data) > 0 && !leader.CallOf(ctx).Repeats() {
 		var b spec.Blob
-		if err := s.h.Answer(func(st *state.State) (err error) { b, err = st.Blob(kind, req.Msg.Ref); return err }); err != nil {
+		if err := s.h.Answer(func(st *state.State) (err error) { b, err = st.Blob(kind, req.Ref); return err }); err != nil {
 			return nil, err
 		}
-		if subtle.ConstantTimeCompare(b.Data, req.Msg.Data) != 1 {
+		if subtle.ConstantTimeCompare(b.Data, req.Data) != 1 {
 			return nil, leader.Invalid(fmt.Errorf("only updates to Labels are allowed: the data of %s %s can't be changed here; "+
 				"use %s or 'shoal stack deploy', or create a new one with another name", kind, b.Name, advice.ReplaceBlob.For(kind, b.Name)))
 		}
-		if maps.Equal(b.Labels, req.Msg.Labels) { // a stack that is deployed again
-			return connect.NewResponse(&shoalv1.UpdateBlobResponse{Blob: shown(b)}), nil
+		if maps.Equal(b.Labels, req.Labels) { // a stack that is deployed again
+			return &shoalv1.UpdateBlobResponse{Blob: shown(b)}, nil
 		}
 	}
-	res, err := s.h.Propose(ctx, state.Command{UpdateBlob: &state.UpdateBlob{Kind: kind, Ref: req.Msg.Ref, Labels: req.Msg.Labels, Updated: time.Now().UnixMilli()}})
+	res, err := s.h.Propose(ctx, state.Command{UpdateBlob: &state.UpdateBlob{Kind: kind, Ref: req.Ref, Labels: req.Labels, Updated: time.Now().UnixMilli()}})
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.UpdateBlobResponse{Blob: shown(*res.Blob)}), nil
+	return &shoalv1.UpdateBlobResponse{Blob: shown(*res.Blob)}, nil
 }
 
 // ReplaceBlob makes a version of a secret or config the current one.
-func (s *Blobs) ReplaceBlob(ctx context.Context, req *connect.Request[shoalv1.ReplaceBlobRequest]) (*connect.Response[shoalv1.ReplaceBlobResponse], error) {
-	b, err := FromRequest(req.Msg.Blob, spec.NewID())
+func (s *Blobs) ReplaceBlob(ctx context.Context, req *shoalv1.ReplaceBlobRequest) (*shoalv1.ReplaceBlobResponse, error) {
+	b, err := FromRequest(req.Blob, spec.NewID())
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +105,7 @@ func (s *Blobs) ReplaceBlob(ctx context.Context, req *connect.Request[shoalv1.Re
 		if first.Err != nil {
 			return nil, leader.ErrorOf(first)
 		}
-		return connect.NewResponse(&shoalv1.ReplaceBlobResponse{Blob: api.Blob(*first.Blob)}), nil
+		return &shoalv1.ReplaceBlobResponse{Blob: api.Blob(*first.Blob)}, nil
 	}
 	var is spec.Blob
 	if err := s.h.Answer(func(st *state.State) (err error) {
@@ -123,7 +122,7 @@ func (s *Blobs) ReplaceBlob(ctx context.Context, req *connect.Request[shoalv1.Re
 	}
 	if b.ID == is.ID && maps.Equal(b.Labels, is.Labels) {
 		b = is
-	} else if !req.Msg.DryRun {
+	} else if !req.DryRun {
 		res, err := s.h.Propose(ctx, state.Command{ReplaceBlob: &state.ReplaceBlob{Blob: b}})
 		if err != nil {
 			return nil, err
@@ -131,48 +130,48 @@ func (s *Blobs) ReplaceBlob(ctx context.Context, req *connect.Request[shoalv1.Re
 		b = *res.Blob
 	}
 	b.Data = nil
-	return connect.NewResponse(&shoalv1.ReplaceBlobResponse{Blob: api.Blob(b)}), nil
+	return &shoalv1.ReplaceBlobResponse{Blob: api.Blob(b)}, nil
 }
 
 // ListBlobs returns secrets or configs, but never a secret's data.
-func (s *Blobs) ListBlobs(_ context.Context, req *connect.Request[shoalv1.ListBlobsRequest]) (*connect.Response[shoalv1.ListBlobsResponse], error) {
-	kind, err := blobKind(req.Msg.Kind)
+func (s *Blobs) ListBlobs(ctx context.Context, req *shoalv1.ListBlobsRequest) (*shoalv1.ListBlobsResponse, error) {
+	kind, err := blobKind(req.Kind)
 	if err != nil {
 		return nil, err
 	}
 	resp := &shoalv1.ListBlobsResponse{}
 	err = s.h.Answer(func(st *state.State) error {
-		bs, err := leader.Pick(req.Msg.Refs, func() []spec.Blob { return st.Blobs(kind) }, func(ref string) (spec.Blob, error) { return st.Blob(kind, ref) })
+		bs, err := leader.Pick(req.Refs, func() []spec.Blob { return st.Blobs(kind) }, func(ref string) (spec.Blob, error) { return st.Blob(kind, ref) })
 		for _, b := range bs {
-			if req.Header().Get(api.WithoutDataHeader) != "" {
+			if rpc.Incoming(ctx).Get(api.WithoutDataHeader) != "" {
 				b.Data = nil
 			}
 			resp.Blobs = append(resp.Blobs, shown(b))
 		}
 		return err
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // RemoveBlob removes a secret or config.
-func (s *Blobs) RemoveBlob(ctx context.Context, req *connect.Request[shoalv1.RemoveBlobRequest]) (*connect.Response[shoalv1.RemoveBlobResponse], error) {
-	kind, err := blobKind(req.Msg.Kind)
+func (s *Blobs) RemoveBlob(ctx context.Context, req *shoalv1.RemoveBlobRequest) (*shoalv1.RemoveBlobResponse, error) {
+	kind, err := blobKind(req.Kind)
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.h.Propose(ctx, state.Command{RemoveBlob: &state.RemoveBlob{Kind: kind, Ref: req.Msg.Ref}})
-	return connect.NewResponse(&shoalv1.RemoveBlobResponse{}), err
+	_, err = s.h.Propose(ctx, state.Command{RemoveBlob: &state.RemoveBlob{Kind: kind, Ref: req.Ref}})
+	return &shoalv1.RemoveBlobResponse{}, err
 }
 
 // TaskBlobs gives a node what its tasks need, and nothing else.
-func (s *Blobs) TaskBlobs(_ context.Context, req *connect.Request[shoalv1.TaskBlobsRequest]) (*connect.Response[shoalv1.TaskBlobsResponse], error) {
+func (s *Blobs) TaskBlobs(_ context.Context, req *shoalv1.TaskBlobsRequest) (*shoalv1.TaskBlobsResponse, error) {
 	resp := &shoalv1.TaskBlobsResponse{}
 	err := s.h.Answer(func(st *state.State) error {
-		bs, err := st.BlobsFor(req.Msg.Node, req.Msg.Ids)
+		bs, err := st.BlobsFor(req.Node, req.Ids)
 		for _, b := range bs {
 			resp.Blobs = append(resp.Blobs, api.Blob(b))
 		}
 		return err
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }

@@ -40,7 +40,7 @@ type Drafts struct {
 func New(h *leader.Host, cfg Config) *Drafts { return &Drafts{h, cfg} }
 
 // CheckChanges applies changes to a copy of the state, by the rules that the log would apply.
-func (s *Drafts) CheckChanges(ctx context.Context, req *connect.Request[shoalv1.CheckChangesRequest]) (*connect.Response[shoalv1.CheckChangesResponse], error) {
+func (s *Drafts) CheckChanges(ctx context.Context, req *shoalv1.CheckChangesRequest) (*shoalv1.CheckChangesResponse, error) {
 	var draft state.Draft
 	if err := s.h.Answer(func(st *state.State) (err error) { draft, err = st.Draft(); return err }); err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func (s *Drafts) CheckChanges(ctx context.Context, req *connect.Request[shoalv1.
 	}
 	resp := &shoalv1.CheckChangesResponse{}
 	quota := usersleader.NewQuotaCheck(st, leader.UserOf(ctx))
-	for _, ch := range req.Msg.Changes {
+	for _, ch := range req.Changes {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
@@ -71,9 +71,9 @@ func (s *Drafts) CheckChanges(ctx context.Context, req *connect.Request[shoalv1.
 	}
 	if step, refusal := quota.Verdict(); refusal != nil {
 		resp.Results[step].Code, resp.Results[step].Error = uint32(refusal.Code()), refusal.Message()
-		s.cfg.Users.RecordRefusal(ctx, st, req.Msg.Changes[step], refusal)
+		s.cfg.Users.RecordRefusal(ctx, st, req.Changes[step], refusal)
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // try does to a copy of the state what Propose would do to the real one. It notes in result whether the

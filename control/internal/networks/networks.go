@@ -7,11 +7,10 @@ import (
 	"net/netip"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	encryptionleader "github.com/shoalnet/shoal/internal/feature/encryption/onleader"
 	lanleader "github.com/shoalnet/shoal/internal/feature/lan/onleader"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -68,13 +67,13 @@ func FromRequest(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, erro
 }
 
 // CreateNetwork creates a network.
-func (s *Networks) CreateNetwork(ctx context.Context, req *connect.Request[shoalv1.CreateNetworkRequest]) (*connect.Response[shoalv1.CreateNetworkResponse], error) {
-	c, err := s.Creation(req.Msg, leader.RequestID(req.Msg.Id, req.Header()))
+func (s *Networks) CreateNetwork(ctx context.Context, req *shoalv1.CreateNetworkRequest) (*shoalv1.CreateNetworkResponse, error) {
+	c, err := s.Creation(req, leader.RequestID(req.Id, rpc.Incoming(ctx)))
 	if err != nil {
 		return nil, err
 	}
-	n, err := s.Create(ctx, req.Header(), c)
-	return connect.NewResponse(&shoalv1.CreateNetworkResponse{Network: n}), err
+	n, err := s.Create(ctx, rpc.Incoming(ctx), c)
+	return &shoalv1.CreateNetworkResponse{Network: n}, err
 }
 
 // Creation returns the command for a request.
@@ -100,10 +99,10 @@ func (s *Networks) Create(ctx context.Context, header http.Header, c *state.Crea
 }
 
 // ListNetworks returns networks.
-func (s *Networks) ListNetworks(_ context.Context, req *connect.Request[shoalv1.ListNetworksRequest]) (*connect.Response[shoalv1.ListNetworksResponse], error) {
+func (s *Networks) ListNetworks(_ context.Context, req *shoalv1.ListNetworksRequest) (*shoalv1.ListNetworksResponse, error) {
 	resp := &shoalv1.ListNetworksResponse{}
 	err := s.h.Answer(func(st *state.State) error {
-		ns, err := leader.Pick(req.Msg.Refs, st.Networks, st.Network)
+		ns, err := leader.Pick(req.Refs, st.Networks, st.Network)
 		for _, n := range ns {
 			out := api.Network(n)
 			out.EncryptingWaits, out.Warnings = s.steps.Network(st, n), st.Surroundings().OfNetwork(n)
@@ -111,46 +110,46 @@ func (s *Networks) ListNetworks(_ context.Context, req *connect.Request[shoalv1.
 		}
 		return err
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // RemoveNetwork removes a network, once the tasks that are ending have left it.
-func (s *Networks) RemoveNetwork(ctx context.Context, req *connect.Request[shoalv1.RemoveNetworkRequest]) (*connect.Response[shoalv1.RemoveNetworkResponse], error) {
-	_, err := s.h.ProposeWhenFree(ctx, state.Command{RemoveNetwork: &state.RemoveNetwork{Ref: req.Msg.Ref, Node: req.Msg.GetNode()}})
-	return connect.NewResponse(&shoalv1.RemoveNetworkResponse{}), err
+func (s *Networks) RemoveNetwork(ctx context.Context, req *shoalv1.RemoveNetworkRequest) (*shoalv1.RemoveNetworkResponse, error) {
+	_, err := s.h.ProposeWhenFree(ctx, state.Command{RemoveNetwork: &state.RemoveNetwork{Ref: req.Ref, Node: req.GetNode()}})
+	return &shoalv1.RemoveNetworkResponse{}, err
 }
 
 // ConnectNetwork puts a task or a service on a network.
-func (s *Networks) ConnectNetwork(ctx context.Context, req *connect.Request[shoalv1.ConnectNetworkRequest]) (*connect.Response[shoalv1.ConnectNetworkResponse], error) {
-	addrs, err := api.Addrs("address", req.Msg.Addrs)
+func (s *Networks) ConnectNetwork(ctx context.Context, req *shoalv1.ConnectNetworkRequest) (*shoalv1.ConnectNetworkResponse, error) {
+	addrs, err := api.Addrs("address", req.Addrs)
 	if err != nil {
 		return nil, leader.Invalid(err)
 	}
-	iface := req.Msg.GetIface()
+	iface := req.GetIface()
 	if iface == "" {
-		s.h.Read(func(st *state.State) { iface = st.NextAttachedIface(req.Msg.GetTarget()) })
+		s.h.Read(func(st *state.State) { iface = st.NextAttachedIface(req.GetTarget()) })
 	}
 	res, err := s.h.ProposeWhenFree(ctx, state.Command{ConnectNetwork: &state.ConnectNetwork{
-		Network: req.Msg.GetNetwork(), Target: req.Msg.GetTarget(), Aliases: req.Msg.GetAliases(), Addrs: addrs,
-		Iface: iface, MAC: req.Msg.GetMac(), Links: req.Msg.GetLinks(), Amend: req.Msg.GetAmend(),
+		Network: req.GetNetwork(), Target: req.GetTarget(), Aliases: req.GetAliases(), Addrs: addrs,
+		Iface: iface, MAC: req.GetMac(), Links: req.GetLinks(), Amend: req.GetAmend(),
 	}})
 	if err != nil {
 		return nil, err
 	}
 	task, svc := rewired(res)
-	return connect.NewResponse(&shoalv1.ConnectNetworkResponse{Task: task, Service: svc}), nil
+	return &shoalv1.ConnectNetworkResponse{Task: task, Service: svc}, nil
 }
 
 // DisconnectNetwork takes a task or a service off a network.
-func (s *Networks) DisconnectNetwork(ctx context.Context, req *connect.Request[shoalv1.DisconnectNetworkRequest]) (*connect.Response[shoalv1.DisconnectNetworkResponse], error) {
+func (s *Networks) DisconnectNetwork(ctx context.Context, req *shoalv1.DisconnectNetworkRequest) (*shoalv1.DisconnectNetworkResponse, error) {
 	res, err := s.h.ProposeWhenFree(ctx, state.Command{DisconnectNetwork: &state.DisconnectNetwork{
-		Network: req.Msg.GetNetwork(), Target: req.Msg.GetTarget(),
+		Network: req.GetNetwork(), Target: req.GetTarget(),
 	}})
 	if err != nil {
 		return nil, err
 	}
 	task, svc := rewired(res)
-	return connect.NewResponse(&shoalv1.DisconnectNetworkResponse{Task: task, Service: svc}), nil
+	return &shoalv1.DisconnectNetworkResponse{Task: task, Service: svc}, nil
 }
 
 // rewired is what a connect or disconnect was done to.

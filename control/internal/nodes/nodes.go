@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/internal/faults"
@@ -60,8 +58,8 @@ type Nodes struct {
 func New(h *leader.Host, cfg Config) *Nodes { return &Nodes{h: h, cfg: cfg} }
 
 // ListNodes returns nodes.
-func (s *Nodes) ListNodes(_ context.Context, req *connect.Request[shoalv1.ListNodesRequest]) (*connect.Response[shoalv1.ListNodesResponse], error) {
-	return leader.ReadList(s.h, req.Msg, s.List)
+func (s *Nodes) ListNodes(_ context.Context, req *shoalv1.ListNodesRequest) (*shoalv1.ListNodesResponse, error) {
+	return leader.ReadList(s.h, req, s.List)
 }
 
 // List is ListNodes for a state.
@@ -96,8 +94,7 @@ func (s *Nodes) Info(n spec.Node) *shoalv1.NodeInfo {
 }
 
 // UpdateNode changes a node's name, role, availability or labels.
-func (s *Nodes) UpdateNode(ctx context.Context, req *connect.Request[shoalv1.UpdateNodeRequest]) (*connect.Response[shoalv1.UpdateNodeResponse], error) {
-	r := req.Msg
+func (s *Nodes) UpdateNode(ctx context.Context, r *shoalv1.UpdateNodeRequest) (*shoalv1.UpdateNodeResponse, error) {
 	if r.Role != nil && *r.Role == spec.RoleWorker && !leader.CallOf(ctx).Repeats() {
 		if err := s.h.Answer(func(st *state.State) error { return s.lastManager(st, r.Ref, "made a worker") }); err != nil {
 			return nil, err
@@ -116,7 +113,7 @@ func (s *Nodes) UpdateNode(ctx context.Context, req *connect.Request[shoalv1.Upd
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.UpdateNodeResponse{Node: s.Info(*res.Node)}), nil
+	return &shoalv1.UpdateNodeResponse{Node: s.Info(*res.Node)}, nil
 }
 
 // retire takes a manager that is to be a worker out of raft. It comes first: the node
@@ -162,13 +159,13 @@ func (s *Nodes) lastManager(st *state.State, ref, what string) error {
 }
 
 // RemoveNode removes a node.
-func (s *Nodes) RemoveNode(ctx context.Context, req *connect.Request[shoalv1.RemoveNodeRequest]) (*connect.Response[shoalv1.RemoveNodeResponse], error) {
+func (s *Nodes) RemoveNode(ctx context.Context, req *shoalv1.RemoveNodeRequest) (*shoalv1.RemoveNodeResponse, error) {
 	if first, repeated := leader.FirstResult(ctx); repeated {
-		return connect.NewResponse(&shoalv1.RemoveNodeResponse{}), leader.ErrorOf(first)
+		return &shoalv1.RemoveNodeResponse{}, leader.ErrorOf(first)
 	}
 	var n spec.Node
 	err := s.h.Answer(func(st *state.State) (err error) {
-		if n, err = st.Node(req.Msg.Ref); err != nil {
+		if n, err = st.Node(req.Ref); err != nil {
 			return err
 		}
 		return s.lastManager(st, n.ID, "removed")
@@ -176,19 +173,19 @@ func (s *Nodes) RemoveNode(ctx context.Context, req *connect.Request[shoalv1.Rem
 	if err != nil {
 		return nil, err
 	}
-	if n.ID == s.cfg.Self && req.Msg.GetForce() {
+	if n.ID == s.cfg.Self && req.GetForce() {
 		// The others stop following a leader that is no node. One of two managers could then never elect itself.
 		return nil, s.retire(n.ID)
 	}
 	// The state first: it can refuse. Raft's voters follow at once, or in the
 	// next term if this manager ends in between.
-	if err := s.removeNode(ctx, n.ID, req.Msg.Force); err != nil {
+	if err := s.removeNode(ctx, n.ID, req.Force); err != nil {
 		return nil, err
 	}
 	if n.Role == spec.RoleManager {
 		s.cfg.Voters.Remove(n)
 	}
-	return connect.NewResponse(&shoalv1.RemoveNodeResponse{}), nil
+	return &shoalv1.RemoveNodeResponse{}, nil
 }
 
 // removeNode removes a node from the state.
@@ -228,12 +225,12 @@ func (s *Nodes) ByID(id string) (spec.Node, error) {
 }
 
 // LeaveNode forgets the caller.
-func (s *Nodes) LeaveNode(ctx context.Context, req *connect.Request[shoalv1.LeaveNodeRequest]) (*connect.Response[shoalv1.LeaveNodeResponse], error) {
-	if _, err := s.ByID(req.Msg.Node); err != nil {
+func (s *Nodes) LeaveNode(ctx context.Context, req *shoalv1.LeaveNodeRequest) (*shoalv1.LeaveNodeResponse, error) {
+	if _, err := s.ByID(req.Node); err != nil {
 		return nil, err
 	}
-	if _, err := s.RemoveNode(ctx, connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: req.Msg.Node, Force: true})); err != nil {
+	if _, err := s.RemoveNode(ctx, &shoalv1.RemoveNodeRequest{Ref: req.Node, Force: true}); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.LeaveNodeResponse{}), nil
+	return &shoalv1.LeaveNodeResponse{}, nil
 }

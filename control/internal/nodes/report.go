@@ -6,8 +6,6 @@ import (
 	"maps"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
@@ -18,8 +16,7 @@ import (
 )
 
 // Report takes a node's sign of life and its tasks' statuses.
-func (s *Nodes) Report(ctx context.Context, req *connect.Request[shoalv1.ReportRequest]) (*connect.Response[shoalv1.ReportResponse], error) {
-	r := req.Msg
+func (s *Nodes) Report(ctx context.Context, r *shoalv1.ReportRequest) (*shoalv1.ReportResponse, error) {
 	if !s.h.Leads() {
 		return nil, leader.NotLeader()
 	}
@@ -100,14 +97,14 @@ func (s *Nodes) Report(ctx context.Context, req *connect.Request[shoalv1.ReportR
 	if r.TasksKnown {
 		s.h.Reports.Tells(r.Node)
 	}
-	return connect.NewResponse(&shoalv1.ReportResponse{WantImages: s.cfg.WantsImages(r), VolumesIndex: volumes}), nil
+	return &shoalv1.ReportResponse{WantImages: s.cfg.WantsImages(r), VolumesIndex: volumes}, nil
 }
 
 // CheckEndpoints tells a node what the managers did not give of what others say they
 // have.
-func (s *Nodes) CheckEndpoints(_ context.Context, req *connect.Request[shoalv1.CheckEndpointsRequest]) (*connect.Response[shoalv1.CheckEndpointsResponse], error) {
+func (s *Nodes) CheckEndpoints(_ context.Context, req *shoalv1.CheckEndpointsRequest) (*shoalv1.CheckEndpointsResponse, error) {
 	var eps []spec.Endpoint
-	for _, c := range req.Msg.Claims {
+	for _, c := range req.Claims {
 		e := spec.Endpoint{Node: c.GetNode(), Task: c.GetTask(), TaskName: c.GetTaskName(), Service: c.GetService(), Network: c.GetNetwork(), Aliases: c.GetAliases()}
 		e.Tenure, e.ByWorker = c.GetTenure(), !c.GetNotByWorker()
 		var err error
@@ -128,7 +125,7 @@ func (s *Nodes) CheckEndpoints(_ context.Context, req *connect.Request[shoalv1.C
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // Bound cuts the words and messages of a report to the length that they may have.

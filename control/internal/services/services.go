@@ -7,12 +7,11 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/internal/faults"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	backendsleader "github.com/shoalnet/shoal/internal/feature/backends/onleader"
 	routesleader "github.com/shoalnet/shoal/internal/feature/routes/onleader"
@@ -34,17 +33,17 @@ func New(h *leader.Host, f *faults.Board, routes *routesleader.Routes) *Services
 }
 
 // CreateService creates a service.
-func (s *Services) CreateService(ctx context.Context, req *connect.Request[shoalv1.CreateServiceRequest]) (*connect.Response[shoalv1.CreateServiceResponse], error) {
-	sp, err := s.serviceSpec(req.Msg.Spec)
+func (s *Services) CreateService(ctx context.Context, req *shoalv1.CreateServiceRequest) (*shoalv1.CreateServiceResponse, error) {
+	sp, err := s.serviceSpec(req.Spec)
 	if err != nil {
 		return nil, err
 	}
 	if sp.EndpointMode == "" {
 		sp.EndpointMode = spec.EndpointModeVIP
 	}
-	id := leader.RequestID(req.Msg.Id, req.Header())
+	id := leader.RequestID(req.Id, rpc.Incoming(ctx))
 	cmd := state.Command{CreateService: &state.CreateService{ID: id, Spec: sp, Created: time.Now().UnixMilli()}}
-	res, err := s.h.CreateOnce(ctx, req.Header(), cmd, s.h.ProposeWhenFree)
+	res, err := s.h.CreateOnce(ctx, rpc.Incoming(ctx), cmd, s.h.ProposeWhenFree)
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Service(id)
 		res.Service = &v
@@ -54,43 +53,43 @@ func (s *Services) CreateService(ctx context.Context, req *connect.Request[shoal
 	}
 	out := api.Service(*res.Service, 0)
 	s.h.Read(func(st *state.State) { out.Warnings = st.Surroundings().OfService(res.Service) })
-	return connect.NewResponse(&shoalv1.CreateServiceResponse{Service: out}), nil
+	return &shoalv1.CreateServiceResponse{Service: out}, nil
 }
 
 // UpdateService changes a service's spec, scales it, or takes one of its other steps.
-func (s *Services) UpdateService(ctx context.Context, req *connect.Request[shoalv1.UpdateServiceRequest]) (*connect.Response[shoalv1.UpdateServiceResponse], error) {
-	cmd := &state.UpdateService{Ref: req.Msg.Ref, Version: req.Msg.Version}
-	if len(req.Msg.RoutesFrom) > 0 {
-		cmd.RoutesFrom = &req.Msg.RoutesFrom
+func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateServiceRequest) (*shoalv1.UpdateServiceResponse, error) {
+	cmd := &state.UpdateService{Ref: req.Ref, Version: req.Version}
+	if len(req.RoutesFrom) > 0 {
+		cmd.RoutesFrom = &req.RoutesFrom
 	}
-	if cmd.RoutesFrom != nil && req.Msg.Spec == nil {
+	if cmd.RoutesFrom != nil && req.Spec == nil {
 		return nil, leader.Invalid(errors.New("taking routes from other services needs a spec that has them"))
 	}
-	if req.Msg.Spec != nil {
-		sp, err := s.serviceSpec(req.Msg.Spec)
+	if req.Spec != nil {
+		sp, err := s.serviceSpec(req.Spec)
 		if err != nil {
 			return nil, err
 		}
 		cmd.Spec = &sp
 	}
-	if req.Msg.Replicas != nil {
-		n := int(*req.Msg.Replicas)
+	if req.Replicas != nil {
+		n := int(*req.Replicas)
 		cmd.Replicas = &n
 	}
-	if cmd.Rollback = req.Msg.Rollback; cmd.Rollback && (cmd.Spec != nil || cmd.Replicas != nil) {
+	if cmd.Rollback = req.Rollback; cmd.Rollback && (cmd.Spec != nil || cmd.Replicas != nil) {
 		return nil, leader.Invalid(errors.New("rollback of a service can't be combined with a new spec or replicas"))
 	}
-	if cmd.Rebalance = req.Msg.Rebalance; cmd.Rebalance && (cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback) {
+	if cmd.Rebalance = req.Rebalance; cmd.Rebalance && (cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback) {
 		return nil, leader.Invalid(errors.New("rebalancing a service can't be combined with another change"))
 	}
-	if cmd.Canary = api.ToCanaryRequest(req.Msg.Canary); cmd.Canary != nil && (cmd.Rollback || cmd.Rebalance) {
+	if cmd.Canary = api.ToCanaryRequest(req.Canary); cmd.Canary != nil && (cmd.Rollback || cmd.Rebalance) {
 		return nil, leader.Invalid(errors.New("a canary can't be combined with a rollback or with rebalancing"))
 	}
 	changes := cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback || cmd.Rebalance || cmd.Canary != nil
-	if cmd.Promote = req.Msg.Promote; cmd.Promote && changes {
+	if cmd.Promote = req.Promote; cmd.Promote && changes {
 		return nil, leader.Invalid(errors.New("promoting a canary can't be combined with another change"))
 	}
-	if cmd.Rules = req.Msg.GetRules(); cmd.Rules != "" && (changes || cmd.Promote) {
+	if cmd.Rules = req.GetRules(); cmd.Rules != "" && (changes || cmd.Promote) {
 		return nil, leader.Invalid(errors.New("the choice of a service's rules can't be combined with another change"))
 	}
 	if !changes && !cmd.Promote && cmd.Rules == "" {
@@ -112,24 +111,24 @@ func (s *Services) UpdateService(ctx context.Context, req *connect.Request[shoal
 			out.Warnings = append(out.Warnings, st.Surroundings().OfService(res.Service)...)
 		})
 	}
-	return connect.NewResponse(&shoalv1.UpdateServiceResponse{Service: out}), nil
+	return &shoalv1.UpdateServiceResponse{Service: out}, nil
 }
 
 // ListServices returns services with how far they are.
-func (s *Services) ListServices(ctx context.Context, req *connect.Request[shoalv1.ListServicesRequest]) (*connect.Response[shoalv1.ListServicesResponse], error) {
-	if err := s.h.Reports.Await(ctx, leader.Subjects{Services: req.Msg.Refs}); err != nil {
+func (s *Services) ListServices(ctx context.Context, req *shoalv1.ListServicesRequest) (*shoalv1.ListServicesResponse, error) {
+	if err := s.h.Reports.Await(ctx, leader.Subjects{Services: req.Refs}); err != nil {
 		return nil, err
 	}
 	resp := &shoalv1.ListServicesResponse{}
 	err := s.h.Answer(func(st *state.State) error {
-		ss, err := leader.Pick(req.Msg.Refs, st.Services, st.Service)
+		ss, err := leader.Pick(req.Refs, st.Services, st.Service)
 		faults := s.faults.ByObject(st)
 		for _, v := range ss {
 			resp.Services = append(resp.Services, s.ServiceInfo(st, v, faults))
 		}
 		return err
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // ServiceInfo is a service with how far it is.
@@ -153,9 +152,9 @@ func (s *Services) ServiceInfo(st *state.State, v spec.Service, faults map[strin
 }
 
 // RemoveService removes a service.
-func (s *Services) RemoveService(ctx context.Context, req *connect.Request[shoalv1.RemoveServiceRequest]) (*connect.Response[shoalv1.RemoveServiceResponse], error) {
-	_, err := s.h.Propose(ctx, state.Command{RemoveService: &state.RemoveService{Ref: req.Msg.Ref}})
-	return connect.NewResponse(&shoalv1.RemoveServiceResponse{}), err
+func (s *Services) RemoveService(ctx context.Context, req *shoalv1.RemoveServiceRequest) (*shoalv1.RemoveServiceResponse, error) {
+	_, err := s.h.Propose(ctx, state.Command{RemoveService: &state.RemoveService{Ref: req.Ref}})
+	return &shoalv1.RemoveServiceResponse{}, err
 }
 
 // maxOverlaps is how many containers of older services a service's warnings name.

@@ -4,40 +4,39 @@ import (
 	"context"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // CreateTask creates a task that belongs to no service.
-func (s *Services) CreateTask(ctx context.Context, req *connect.Request[shoalv1.CreateTaskRequest]) (*connect.Response[shoalv1.CreateTaskResponse], error) {
-	nets, err := api.ToNetworkAttachments(req.Msg.Networks)
+func (s *Services) CreateTask(ctx context.Context, req *shoalv1.CreateTaskRequest) (*shoalv1.CreateTaskResponse, error) {
+	nets, err := api.ToNetworkAttachments(req.Networks)
 	if err != nil {
 		return nil, leader.Invalid(err)
 	}
-	ts, err := api.ToTaskSpec(req.Msg.Spec)
+	ts, err := api.ToTaskSpec(req.Spec)
 	if err == nil {
 		err = ts.TakeAPILabel(nil)
 	}
 	if err != nil {
 		return nil, leader.Invalid(err)
 	}
-	ports, err := api.ToPorts(req.Msg.Ports)
+	ports, err := api.ToPorts(req.Ports)
 	if err != nil {
 		return nil, leader.Invalid(err)
 	}
-	id := leader.RequestID(req.Msg.Id, req.Header())
-	name := req.Msg.Name
+	id := leader.RequestID(req.Id, rpc.Incoming(ctx))
+	name := req.Name
 	if name == "" {
 		name = "task-" + id[:6]
 	}
-	cmd := state.Command{CreateTask: &state.CreateTask{ID: id, Name: name, Node: req.Msg.Node, Spec: ts, Networks: nets,
-		Ports: ports, Created: time.Now().UnixMilli(), Later: req.Msg.GetLater(), Docker: req.Msg.GetDocker()}}
-	res, err := s.h.CreateOnce(ctx, req.Header(), cmd, s.h.Propose)
+	cmd := state.Command{CreateTask: &state.CreateTask{ID: id, Name: name, Node: req.Node, Spec: ts, Networks: nets,
+		Ports: ports, Created: time.Now().UnixMilli(), Later: req.GetLater(), Docker: req.GetDocker()}}
+	res, err := s.h.CreateOnce(ctx, rpc.Incoming(ctx), cmd, s.h.Propose)
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Task(id)
 		res.Task = &v
@@ -45,12 +44,11 @@ func (s *Services) CreateTask(ctx context.Context, req *connect.Request[shoalv1.
 	}); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.CreateTaskResponse{Task: api.Task(*res.Task)}), nil
+	return &shoalv1.CreateTaskResponse{Task: api.Task(*res.Task)}, nil
 }
 
 // ListTasks returns tasks.
-func (s *Services) ListTasks(ctx context.Context, req *connect.Request[shoalv1.ListTasksRequest]) (*connect.Response[shoalv1.ListTasksResponse], error) {
-	r := req.Msg
+func (s *Services) ListTasks(ctx context.Context, r *shoalv1.ListTasksRequest) (*shoalv1.ListTasksResponse, error) {
 	about := leader.Subjects{Tasks: r.Refs}
 	if r.Service != "" {
 		about.Services = []string{r.Service}
@@ -82,7 +80,7 @@ func (s *Services) ListTasks(ctx context.Context, req *connect.Request[shoalv1.L
 		}
 		return err
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // TaskInfo is a task with what the leader knows of it.
@@ -94,40 +92,39 @@ func (s *Services) TaskInfo(st *state.State, t spec.Task, faults map[string][]*s
 }
 
 // StopTask stops or removes a task.
-func (s *Services) StopTask(ctx context.Context, req *connect.Request[shoalv1.StopTaskRequest]) (*connect.Response[shoalv1.StopTaskResponse], error) {
-	_, err := s.h.Propose(ctx, state.Command{StopTask: &state.StopTask{Ref: req.Msg.Ref, Remove: req.Msg.Remove, Stopping: api.ToStopping(req.Msg.Stopping)}})
-	return connect.NewResponse(&shoalv1.StopTaskResponse{}), err
+func (s *Services) StopTask(ctx context.Context, req *shoalv1.StopTaskRequest) (*shoalv1.StopTaskResponse, error) {
+	_, err := s.h.Propose(ctx, state.Command{StopTask: &state.StopTask{Ref: req.Ref, Remove: req.Remove, Stopping: api.ToStopping(req.Stopping)}})
+	return &shoalv1.StopTaskResponse{}, err
 }
 
 // StartTask starts a task, or restarts it.
-func (s *Services) StartTask(ctx context.Context, req *connect.Request[shoalv1.StartTaskRequest]) (*connect.Response[shoalv1.StartTaskResponse], error) {
-	r := req.Msg
+func (s *Services) StartTask(ctx context.Context, r *shoalv1.StartTaskRequest) (*shoalv1.StartTaskResponse, error) {
 	res, err := s.h.Propose(ctx, state.Command{StartTask: &state.StartTask{Ref: r.Ref, Run: int(r.Run), Restart: r.Restart, Attach: r.Attach,
 		Stopping: api.ToStopping(r.Stopping), Now: time.Now().UnixMilli()}})
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.StartTaskResponse{Task: api.Task(*res.Task)}), nil
+	return &shoalv1.StartTaskResponse{Task: api.Task(*res.Task)}, nil
 }
 
 // RenameTask renames a task.
-func (s *Services) RenameTask(ctx context.Context, req *connect.Request[shoalv1.RenameTaskRequest]) (*connect.Response[shoalv1.RenameTaskResponse], error) {
-	res, err := s.h.Propose(ctx, state.Command{RenameTask: &state.RenameTask{Ref: req.Msg.Ref, Name: req.Msg.Name}})
+func (s *Services) RenameTask(ctx context.Context, req *shoalv1.RenameTaskRequest) (*shoalv1.RenameTaskResponse, error) {
+	res, err := s.h.Propose(ctx, state.Command{RenameTask: &state.RenameTask{Ref: req.Ref, Name: req.Name}})
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.RenameTaskResponse{Task: api.Task(*res.Task)}), nil
+	return &shoalv1.RenameTaskResponse{Task: api.Task(*res.Task)}, nil
 }
 
 // UpdateTask changes the settings of a task that belongs to no service.
-func (s *Services) UpdateTask(ctx context.Context, req *connect.Request[shoalv1.UpdateTaskRequest]) (*connect.Response[shoalv1.UpdateTaskResponse], error) {
-	c := &state.UpdateTask{Ref: req.Msg.Ref, Restart: req.Msg.Restart}
-	c.Unlink, c.Docker = req.Msg.GetUnlink(), req.Msg.GetDocker()
-	if r := req.Msg.Resources; r != nil {
+func (s *Services) UpdateTask(ctx context.Context, req *shoalv1.UpdateTaskRequest) (*shoalv1.UpdateTaskResponse, error) {
+	c := &state.UpdateTask{Ref: req.Ref, Restart: req.Restart}
+	c.Unlink, c.Docker = req.GetUnlink(), req.GetDocker()
+	if r := req.Resources; r != nil {
 		set := api.ToResources(r)
 		c.Resources = &set
 	}
-	if a := req.Msg.Attached; a != nil {
+	if a := req.Attached; a != nil {
 		c.Attached = &state.Attached{ID: a.Id, Labels: a.Labels, Unready: leader.Clip(a.GetUnready(), leader.MaxWord), Unpublish: a.GetUnpublish(), Aliases: map[string][]string{}}
 		for _, n := range a.Networks {
 			c.Attached.Aliases[n.Network] = n.Aliases
@@ -137,5 +134,5 @@ func (s *Services) UpdateTask(ctx context.Context, req *connect.Request[shoalv1.
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.UpdateTaskResponse{Task: api.Task(*res.Task)}), nil
+	return &shoalv1.UpdateTaskResponse{Task: api.Task(*res.Task)}, nil
 }

@@ -47,18 +47,18 @@ func role(t *state.Trust, secret string) (string, error) {
 
 // JoinNode takes a node in, and certifies it with the role of its token. Of a
 // manager raft learns only once it says that it is ready.
-func (s *Authority) JoinNode(ctx context.Context, req *connect.Request[shoalv1.JoinNodeRequest]) (*connect.Response[shoalv1.JoinNodeResponse], error) {
+func (s *Authority) JoinNode(ctx context.Context, req *shoalv1.JoinNodeRequest) (*shoalv1.JoinNodeResponse, error) {
 	t, cluster, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
-	as, err := role(t, req.Msg.Token)
+	as, err := role(t, req.Token)
 	if err != nil {
 		denied := connect.NewError(connect.CodePermissionDenied, err)
 		denied.Meta().Set(leader.WrongTokenHeader, "1")
 		return nil, denied
 	}
-	n, err := api.ToNode(req.Msg.Node)
+	n, err := api.ToNode(req.Node)
 	if err != nil {
 		return nil, leader.Invalid(err)
 	}
@@ -69,10 +69,10 @@ func (s *Authority) JoinNode(ctx context.Context, req *connect.Request[shoalv1.J
 	if !n.Addr.IsValid() || n.ControlPort < 1 || n.ControlPort > 65535 || n.GossipPort < 1 || n.GossipPort > 65535 {
 		return nil, leader.Invalid(fmt.Errorf("node %s: address %s, control port %d, gossip port %d: want an address and ports from 1 to 65535", n.Name, n.Addr, n.ControlPort, n.GossipPort))
 	}
-	if c := req.Msg.Cluster; c != "" && c != cluster.ID {
+	if c := req.Cluster; c != "" && c != cluster.ID {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("node %s belongs to cluster %s, this is cluster %s: run 'shoal leave --force' on it first", n.Name, c, cluster.ID))
 	}
-	pub, err := peer.CheckRequest(req.Msg.Csr)
+	pub, err := peer.CheckRequest(req.Csr)
 	if err != nil {
 		return nil, leader.Invalid(err)
 	}
@@ -83,7 +83,7 @@ func (s *Authority) JoinNode(ctx context.Context, req *connect.Request[shoalv1.J
 		return nil, err
 	}
 	n.Created = time.Now().UnixMilli()
-	n = s.nodes.WithLevel(n, req.Msg.Node.GetLevel(), req.Msg.Node.GetBuild())
+	n = s.nodes.WithLevel(n, req.Node.GetLevel(), req.Node.GetBuild())
 	res, err := s.h.Propose(ctx, state.Command{UpsertNode: &state.UpsertNode{Node: n}})
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (s *Authority) JoinNode(ctx context.Context, req *connect.Request[shoalv1.J
 		}
 		return nil
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // managers lists them, this one first.
@@ -152,8 +152,8 @@ func (s *Authority) certify(ctx context.Context, n spec.Node, pub crypto.PublicK
 }
 
 // RenewCertificate certifies the caller again.
-func (s *Authority) RenewCertificate(ctx context.Context, req *connect.Request[shoalv1.RenewCertificateRequest]) (*connect.Response[shoalv1.RenewCertificateResponse], error) {
-	n, err := s.nodes.ByID(req.Msg.Node)
+func (s *Authority) RenewCertificate(ctx context.Context, req *shoalv1.RenewCertificateRequest) (*shoalv1.RenewCertificateResponse, error) {
+	n, err := s.nodes.ByID(req.Node)
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +169,7 @@ func (s *Authority) RenewCertificate(ctx context.Context, req *connect.Request[s
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.RenewCertificateResponse{Certificate: cert, Lock: lockFor(t, n)}), nil
+	return &shoalv1.RenewCertificateResponse{Certificate: cert, Lock: lockFor(t, n)}, nil
 }
 
 // lockFor is the unlock key for a manager; workers never see it.
@@ -188,15 +188,15 @@ func checkRole(role string) error {
 }
 
 // ShowToken tells a role's join token.
-func (s *Authority) ShowToken(_ context.Context, req *connect.Request[shoalv1.ShowTokenRequest]) (*connect.Response[shoalv1.ShowTokenResponse], error) {
-	if err := checkRole(req.Msg.Role); err != nil {
+func (s *Authority) ShowToken(_ context.Context, req *shoalv1.ShowTokenRequest) (*shoalv1.ShowTokenResponse, error) {
+	if err := checkRole(req.Role); err != nil {
 		return nil, err
 	}
 	t, _, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
-	resp := &shoalv1.ShowTokenResponse{Token: leader.Tokens(t, req.Msg.Role).String(), SinceMs: t.Tokens[req.Msg.Role].Since}
+	resp := &shoalv1.ShowTokenResponse{Token: leader.Tokens(t, req.Role).String(), SinceMs: t.Tokens[req.Role].Since}
 	err = s.h.Answer(func(st *state.State) error {
 		resp.Managers = s.managers(st)
 		if c, _ := st.Cluster(); c.Mesh {
@@ -204,12 +204,12 @@ func (s *Authority) ShowToken(_ context.Context, req *connect.Request[shoalv1.Sh
 		}
 		return nil
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // RotateToken replaces a role's join token.
-func (s *Authority) RotateToken(ctx context.Context, req *connect.Request[shoalv1.RotateTokenRequest]) (*connect.Response[shoalv1.RotateTokenResponse], error) {
-	if err := checkRole(req.Msg.Role); err != nil {
+func (s *Authority) RotateToken(ctx context.Context, req *shoalv1.RotateTokenRequest) (*shoalv1.RotateTokenResponse, error) {
+	if err := checkRole(req.Role); err != nil {
 		return nil, err
 	}
 	t, _, err := s.h.Trust()
@@ -217,11 +217,11 @@ func (s *Authority) RotateToken(ctx context.Context, req *connect.Request[shoalv
 		return nil, err
 	}
 	secret := peer.NewSecret()
-	token := peer.Token{Digest: leader.Tokens(t, req.Msg.Role).Digest, Secret: secret}.String()
-	res, err := s.h.Propose(ctx, leader.Noting(token, state.Command{RotateToken: &state.RotateToken{Role: req.Msg.Role, Secret: secret,
-		OldHash: peer.HashSecret(t.Tokens[req.Msg.Role].Secret), Now: time.Now().UnixMilli()}}))
+	token := peer.Token{Digest: leader.Tokens(t, req.Role).Digest, Secret: secret}.String()
+	res, err := s.h.Propose(ctx, leader.Noting(token, state.Command{RotateToken: &state.RotateToken{Role: req.Role, Secret: secret,
+		OldHash: peer.HashSecret(t.Tokens[req.Role].Secret), Now: time.Now().UnixMilli()}}))
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.RotateTokenResponse{Token: res.Note}), nil
+	return &shoalv1.RotateTokenResponse{Token: res.Note}, nil
 }

@@ -87,7 +87,7 @@ func (s *Authority) progress(t *state.Trust, nodes []spec.Node) (waiting, lost [
 }
 
 // ShowCA tells of the roots.
-func (s *Authority) ShowCA(context.Context, *connect.Request[shoalv1.ShowCARequest]) (*connect.Response[shoalv1.ShowCAResponse], error) {
+func (s *Authority) ShowCA(context.Context, *shoalv1.ShowCARequest) (*shoalv1.ShowCAResponse, error) {
 	t, cluster, err := s.h.Trust()
 	if err != nil {
 		return nil, err
@@ -112,11 +112,11 @@ func (s *Authority) ShowCA(context.Context, *connect.Request[shoalv1.ShowCAReque
 			return nil
 		})
 	}
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // RotateCA makes another root; nodes move to it by themselves.
-func (s *Authority) RotateCA(ctx context.Context, _ *connect.Request[shoalv1.RotateCARequest]) (*connect.Response[shoalv1.RotateCAResponse], error) {
+func (s *Authority) RotateCA(ctx context.Context, _ *shoalv1.RotateCARequest) (*shoalv1.RotateCAResponse, error) {
 	t, cluster, err := s.h.Trust()
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (s *Authority) RotateCA(ctx context.Context, _ *connect.Request[shoalv1.Rot
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.RotateCAResponse{Digest: res.Note}), nil
+	return &shoalv1.RotateCAResponse{Digest: res.Note}, nil
 }
 
 // rootsInterval is how often it is looked whether all nodes have moved.

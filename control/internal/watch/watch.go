@@ -10,13 +10,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/internal/faults"
 	"github.com/shoalnet/shoal/control/internal/services"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/eventlog"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -57,8 +57,7 @@ const (
 
 // Watch streams how some objects are, until the client has enough or another
 // manager leads. What changes again while it is told is told as it is then.
-func (s *Watchers) Watch(ctx context.Context, req *connect.Request[shoalv1.WatchRequest], stream *connect.ServerStream[shoalv1.WatchResponse]) error {
-	r := req.Msg
+func (s *Watchers) Watch(ctx context.Context, r *shoalv1.WatchRequest, stream rpc.ServerStream[shoalv1.WatchResponse]) error {
 	n := len(r.Services) + len(r.Tasks) + len(r.Addresses.GetRefs()) + len(r.Nodes.GetRefs())
 	if n > MaxWatched || n == 0 && r.Volumes == nil && r.Addresses == nil && r.Nodes == nil {
 		return leader.Invalid(fmt.Errorf("watch: name services or tasks, %d at most", MaxWatched))
@@ -171,7 +170,7 @@ func watchList[Q, A any](st *state.State, req *Q, list leader.Lister[Q, A], out 
 
 // Events streams what happens, until the client has enough or another manager leads. Every manager remembers the
 // events of what it has applied since its start.
-func (s *Watchers) Events(ctx context.Context, req *connect.Request[shoalv1.EventsRequest], stream *connect.ServerStream[shoalv1.Event]) error {
+func (s *Watchers) Events(ctx context.Context, req *shoalv1.EventsRequest, stream rpc.ServerStream[shoalv1.Event]) error {
 	term, err := s.h.Term()
 	if err != nil {
 		return err
@@ -179,7 +178,7 @@ func (s *Watchers) Events(ctx context.Context, req *connect.Request[shoalv1.Even
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(term, cancel)()
-	if err = s.cfg.Events.Stream(ctx, req.Msg, stream.Send); err != nil && term.Err() != nil {
+	if err = s.cfg.Events.Stream(ctx, req, stream.Send); err != nil && term.Err() != nil {
 		return leader.NotLeader()
 	}
 	return err

@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // Container is a task with what its node knows of it.

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/testkit/leftover"
 	"github.com/shoalnet/shoal/lab"

@@ -11,10 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 )
 
@@ -66,7 +64,7 @@ func Simulate(ctx context.Context, nodes, managers int, equip ...func(*sim.Machi
 		return w, nil
 	}
 	first := w.Nodes[0]
-	if _, err := first.API.Local.Init(ctx, connect.NewRequest(&shoalv1.InitRequest{})); err != nil {
+	if _, err := first.API.Local.Init(ctx, &shoalv1.InitRequest{}); err != nil {
 		return nil, err
 	}
 	for i, n := range w.Nodes[1:] {
@@ -87,7 +85,7 @@ func (w *World) Join(ctx context.Context, n, by *Node, manager bool) error {
 	if r.Code != 0 {
 		return r.Err()
 	}
-	_, err := n.API.Local.Join(ctx, connect.NewRequest(&shoalv1.JoinRequest{Remote: by.Addr.String(), Token: strings.TrimSpace(r.Stdout)}))
+	_, err := n.API.Local.Join(ctx, &shoalv1.JoinRequest{Remote: by.Addr.String(), Token: strings.TrimSpace(r.Stdout)})
 	return err
 }
 
@@ -103,12 +101,12 @@ func (w *World) ready(ctx context.Context) error {
 		}
 	}
 	for _, n := range w.Nodes {
-		info, err := n.API.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+		info, err := n.API.Local.Info(ctx, &shoalv1.InfoRequest{})
 		if err != nil {
 			return err
 		}
-		if info.Msg.GetClusterLevel() < info.Msg.GetLevel() {
-			return fmt.Errorf("%s is at feature level %d", n.Name, info.Msg.ClusterLevel)
+		if info.GetClusterLevel() < info.GetLevel() {
+			return fmt.Errorf("%s is at feature level %d", n.Name, info.ClusterLevel)
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"

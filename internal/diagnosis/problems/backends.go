@@ -3,7 +3,7 @@ package problems
 import (
 	"strings"
 
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 )
 

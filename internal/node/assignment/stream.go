@@ -8,11 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/spec"
@@ -27,8 +26,8 @@ const restMost = time.Minute
 
 // Managers is the call that a Stream makes to the leader.
 type Managers interface {
-	Assignments(context.Context, *connect.Request[shoalv1.AssignmentsRequest]) (
-		*connect.ServerStreamForClient[shoalv1.AssignmentsResponse], error)
+	Assignments(context.Context, *shoalv1.AssignmentsRequest) (
+		rpc.ServerStreamForClient[shoalv1.AssignmentsResponse], error)
 }
 
 // Stream receives a node's assignments from the leader.
@@ -85,7 +84,7 @@ func (s *Stream) follow(ctx context.Context, resume bool) error {
 	// The stream is silent only when its connection, or its leader, is gone.
 	silent := time.AfterFunc(s.Stretch(3*streamSilence), cancel) // the forwarder may first look for a leader
 	defer silent.Stop()
-	stream, err := s.Managers.Assignments(ctx, connect.NewRequest(req))
+	stream, err := s.Managers.Assignments(ctx, req)
 	if err != nil {
 		return err
 	}

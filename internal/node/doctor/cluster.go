@@ -8,7 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // listWait is how long doctor waits for the managers' lists.
@@ -32,10 +32,10 @@ type Cluster struct {
 }
 
 // AskLeader returns what the leader knows of the node with an ID. With full, it also asks for all lists.
-func AskLeader(ctx context.Context, leader shoalv1connect.ControlClient, node string, full bool) *Cluster {
+func AskLeader(ctx context.Context, leader rpc.ControlClient, node string, full bool) *Cluster {
 	ctx, cancel := context.WithTimeout(ctx, listWait)
 	defer cancel()
-	self, err := leader.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{Refs: []string{node}}))
+	self, err := leader.ListNodes(ctx, &shoalv1.ListNodesRequest{Refs: []string{node}})
 	if ctx.Err() != nil {
 		err = fmt.Errorf("no leader responded within %s", listWait)
 	}
@@ -43,7 +43,7 @@ func AskLeader(ctx context.Context, leader shoalv1connect.ControlClient, node st
 	if err != nil {
 		return c
 	}
-	for _, n := range self.Msg.Nodes {
+	for _, n := range self.Nodes {
 		c.Unreached = append(c.Unreached, n.Unreached...)
 	}
 	if full {
@@ -57,33 +57,33 @@ func AskLeader(ctx context.Context, leader shoalv1connect.ControlClient, node st
 }
 
 // list fills in as many lists as the leader gives.
-func (c *Cluster) list(ctx context.Context, leader shoalv1connect.ControlClient) error {
-	nodes, err := leader.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{}))
+func (c *Cluster) list(ctx context.Context, leader rpc.ControlClient) error {
+	nodes, err := leader.ListNodes(ctx, &shoalv1.ListNodesRequest{})
 	if err != nil {
 		return err
 	}
-	c.HasNodes, c.Nodes = true, nodes.Msg.Nodes
-	nets, err := leader.ListNetworks(ctx, connect.NewRequest(&shoalv1.ListNetworksRequest{}))
+	c.HasNodes, c.Nodes = true, nodes.Nodes
+	nets, err := leader.ListNetworks(ctx, &shoalv1.ListNetworksRequest{})
 	if err != nil {
 		return err
 	}
-	svcs, err := leader.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{}))
+	svcs, err := leader.ListServices(ctx, &shoalv1.ListServicesRequest{})
 	if err != nil {
 		return err
 	}
-	tasks, err := leader.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{All: true}))
+	tasks, err := leader.ListTasks(ctx, &shoalv1.ListTasksRequest{All: true})
 	if err != nil {
 		return err
 	}
-	c.HasAll, c.Networks, c.Services, c.Tasks = true, nets.Msg.Networks, svcs.Msg.Services, tasks.Msg.Tasks
-	volumes, err := leader.ListVolumes(ctx, connect.NewRequest(&shoalv1.ListVolumesRequest{}))
+	c.HasAll, c.Networks, c.Services, c.Tasks = true, nets.Networks, svcs.Services, tasks.Tasks
+	volumes, err := leader.ListVolumes(ctx, &shoalv1.ListVolumesRequest{})
 	if err != nil {
 		return err
 	}
-	c.Volumes = volumes.Msg
-	settings, err := leader.ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
+	c.Volumes = volumes
+	settings, err := leader.ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
 	if err == nil {
-		c.Settings = settings.Msg
+		c.Settings = settings
 	}
 	return err
 }

@@ -79,6 +79,7 @@ func importsOf(t *testing.T, cell string) string {
 			own = append(own, strings.TrimPrefix(dir, top+"/"))
 			for _, to := range p.Imports {
 				if to, ours := strings.CutPrefix(to, Module+"/"); ours {
+					to = strings.Replace(to, "internal/api/", "api/", 1)
 					to, _, _ = strings.Cut(to, "/shoal/v1") // the generated code counts as api
 					imports = append(imports, to)
 				}

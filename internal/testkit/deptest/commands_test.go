@@ -16,7 +16,7 @@ const (
 // portable are the packages that the commands outside of linuxPackages may depend on. They build for macOS and Windows.
 var portable = []string{
 	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
-	"./internal/base/...", "./internal/kernel/machine", "./internal/kernel/reserved",
+	"./internal/api/...", "./internal/base/...", "./internal/kernel/machine", "./internal/kernel/reserved",
 	"./internal/diagnosis/advice", "./internal/diagnosis/cause/...", "./internal/diagnosis/findings",
 	"./internal/diagnosis/problems", "./internal/diagnosis/prose",
 	feature + "images/imagecheck", feature + "images/registryauth", feature + "mesh/distance", feature + "mesh/waytext",

@@ -41,7 +41,13 @@ var Rules = slices.Concat(byFolder(), []Rule{
 	{From: "./docker/...", To: "./control/...", Why: "who comes by Docker's API is a user like any other: package client asks the managers"},
 	{From: "./stack/...", To: "./control/...", Why: "who deploys a stack is a user like any other: package client asks the managers"},
 	{From: "./ui", To: "./control/...", Why: "who looks at the page is a user like any other: package client asks the managers"},
-	{From: "./client", To: "./docker/...", Why: "client is for Shoal's own API; what speaks Docker's uses it"},
+	{From: "./internal/api/...", To: "./docker/...", Why: "client is for Shoal's own API; what speaks Docker's uses it"},
+	{From: "...", To: "./api/shoal/v1/shoalv1connect", Except: []string{"./examples/..."},
+		Why: "it takes 30 s to compile, and 2 s more in each package that can reach it: use internal/api/rpc"},
+	{From: "...", To: "./client", Except: publicClient,
+		Why: "its Client takes 2 s to compile in each package that can reach it: use internal/api/client"},
+	{From: "...", To: "./internal/api/typed", Except: append([]string{"./client", "./api/..."}, publicClient...),
+		Why: "its interfaces take 2 s to compile in each package that can reach them: use internal/api/rpc"},
 	{From: "...", To: "./dataplane", Except: []string{"./agent/...", "./internal/node/...", onNode,
 		"./cmd/shoal/internal/linux/agentcmd", "./internal/tools/bench"},
 		Why: "the data plane joins its planes; none of them knows it"},
@@ -92,6 +98,14 @@ var Rules = slices.Concat(byFolder(), []Rule{
 	{From: "./internal/tools/compat", To: "./...", Why: "the checker must build when what it checks doesn't"},
 	{From: "...", To: "testing", Why: "no test code in the binary"},
 })
+
+// publicClient are the packages that may name the public client: those with exported names that take one, and their
+// callers.
+var publicClient = []string{
+	"./agent", "./docker/api", "./docker/engine", "./stack", "./trace", "./ui", "./examples/...",
+	"./cmd/shoal/internal/linux/agentcmd", "./cmd/shoal/internal/stackcmd", "./cmd/shoal/internal/uicmd", "./cmd/shoal/internal/watchcmd",
+	"./internal/testkit/fleet/sim", "./internal/tools/meaning",
+}
 
 // kernel are the packages that speak netlink.
 var kernel = []string{

@@ -46,6 +46,10 @@ func TestBroken(t *testing.T) {
 		broken   bool
 	}{
 		{"spec", "ipam", true},
+		{"cmd/shoal/internal/cli", "client", true},
+		{"cmd/shoal/internal/cli", "internal/api/typed", true},
+		{"cmd/shoal/internal/cli", "internal/api/client", false},
+		{"client", "api/shoal/v1/shoalv1connect", true},
 		{"overlay", "spec", false},
 		{"overlay/vxlan", "vip", true},
 		{"cmd/shoal", "agent", false},

@@ -14,12 +14,10 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/agent"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/gossip"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/runtime"
@@ -30,7 +28,7 @@ type Node struct {
 	Name   string
 	Addr   netip.Addr
 	Socket string
-	Local  shoalv1connect.LocalClient
+	Local  rpc.LocalClient
 
 	config    agent.Config
 	agent     *agent.Agent
@@ -77,7 +75,7 @@ func New(name string, addr netip.Addr, cfg Config) (*Node, error) {
 	if err := n.Renew(); err != nil {
 		return nil, err
 	}
-	n.Local = shoalv1connect.NewLocalClient(peer.UnixClient(n.Socket), "http://shoal")
+	n.Local = rpc.NewLocalClient(peer.UnixClient(n.Socket), "http://shoal")
 	return n, nil
 }
 
@@ -93,7 +91,7 @@ func (n *Node) Run(ctx context.Context) error { return n.agent.Run(ctx) }
 // answers waits until the agent does.
 func (n *Node) answers(ctx context.Context) error {
 	for {
-		_, err := n.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+		_, err := n.Local.Info(ctx, &shoalv1.InfoRequest{})
 		if err == nil || !sleep.For(ctx, 10*time.Millisecond) {
 			return err
 		}
@@ -111,7 +109,7 @@ func (n *Node) Init(ctx context.Context) error {
 	if err := n.answers(ctx); err != nil {
 		return err
 	}
-	_, err := n.Local.Init(ctx, connect.NewRequest(&shoalv1.InitRequest{}))
+	_, err := n.Local.Init(ctx, &shoalv1.InitRequest{})
 	return err
 }
 
@@ -120,7 +118,7 @@ func (n *Node) Join(ctx context.Context, manager netip.Addr, token string) error
 	if err := n.answers(ctx); err != nil {
 		return err
 	}
-	_, err := n.Local.Join(ctx, connect.NewRequest(&shoalv1.JoinRequest{Remote: manager.String(), Token: token}))
+	_, err := n.Local.Join(ctx, &shoalv1.JoinRequest{Remote: manager.String(), Token: token})
 	return err
 }
 

@@ -11,11 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"golang.org/x/sync/errgroup"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/lab"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -124,7 +123,7 @@ func (b *bench) with(api *client.Client, x extra, fn func() error) error {
 		return err
 	}
 	return several(0, x.count, func(ctx context.Context, i int) error {
-		_, err := api.Control.RemoveService(ctx, connect.NewRequest(&shoalv1.RemoveServiceRequest{Ref: name(i)}))
+		_, err := api.Control.RemoveService(ctx, &shoalv1.RemoveServiceRequest{Ref: name(i)})
 		return err
 	})
 }

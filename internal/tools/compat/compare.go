@@ -14,8 +14,9 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-// newCall matches a new method of a generated interface. docs/reference/api.md allows new calls.
-var newCall = regexp.MustCompile(`^api/shoal/v1/shoalv1connect\.\w+(Client|Handler)\.\w+: added$`)
+// newCall matches a new method of a generated interface. docs/reference/api.md allows new calls. The client
+// interfaces of shoalv1connect are aliases of those of package typed.
+var newCall = regexp.MustCompile(`^(api/shoal/v1/shoalv1connect|internal/api/typed)\.\w+(Client|Handler)\.\w+: added$`)
 
 // compare returns an error for each incompatible change from the list old to the list now whose message
 // begins with none of exceptions, and for each exception that matches no change.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -31,12 +31,12 @@ type cluster struct {
 	options
 	procs  []*process // managers, one worker, the rack, the rest
 	leader *process
-	ctl    shoalv1connect.ControlClient
+	ctl    rpc.ControlClient
 	names  map[string]string // of nodes, by ID
 }
 
-func (c *cluster) client(p *process) shoalv1connect.ControlClient {
-	return shoalv1connect.NewControlClient(peer.UnixClient(filepath.Join(c.dir, fmt.Sprintf("n%d.sock", p.first))), "http://shoal", connect.WithAcceptCompression("gzip", nil, nil))
+func (c *cluster) client(p *process) rpc.ControlClient {
+	return rpc.NewControlClient(peer.UnixClient(filepath.Join(c.dir, fmt.Sprintf("n%d.sock", p.first))), "http://shoal", connect.WithAcceptCompression("gzip", nil, nil))
 }
 
 // form starts the agents, and has them join.
@@ -66,11 +66,11 @@ func (c *cluster) form(ctx context.Context) error {
 		if p.first <= managers {
 			role = spec.RoleManager
 		}
-		token, err := c.ctl.ShowToken(ctx, connect.NewRequest(&shoalv1.ShowTokenRequest{Role: role}))
+		token, err := c.ctl.ShowToken(ctx, &shoalv1.ShowTokenRequest{Role: role})
 		if err != nil {
 			return err
 		}
-		if _, err := p.ask(order{Join: token.Msg.Token}); err != nil {
+		if _, err := p.ask(order{Join: token.Token}); err != nil {
 			return err
 		}
 		say("%d nodes", p.first+p.count-1)
@@ -80,12 +80,12 @@ func (c *cluster) form(ctx context.Context) error {
 
 // listNodes finds the leader, and returns how many nodes are down.
 func (c *cluster) listNodes(ctx context.Context) (down int, err error) {
-	resp, err := c.ctl.ListNodes(ctx, connect.NewRequest(&shoalv1.ListNodesRequest{}))
+	resp, err := c.ctl.ListNodes(ctx, &shoalv1.ListNodesRequest{})
 	if err != nil {
 		return 0, err
 	}
 	c.names = map[string]string{}
-	for _, n := range resp.Msg.Nodes {
+	for _, n := range resp.Nodes {
 		if c.names[n.Id] = n.Name; n.Status == spec.NodeDown {
 			down++
 		}
@@ -148,13 +148,13 @@ func (c *cluster) createNetwork(ctx context.Context, name string, addresses int,
 	if addresses > 200 { // the default subnet has 253
 		req.Subnets = []string{fmt.Sprintf("%d.%d.0.0/16", 11+number>>8, number&255)}
 	}
-	_, err := c.ctl.CreateNetwork(ctx, connect.NewRequest(req))
+	_, err := c.ctl.CreateNetwork(ctx, req)
 	return err
 }
 
 func (c *cluster) createService(ctx context.Context, name, network string, replicas int, ports ...*shoalv1.Port) error {
-	_, err := c.ctl.CreateService(ctx, connect.NewRequest(&shoalv1.CreateServiceRequest{Spec: &shoalv1.ServiceSpec{
-		Name: name, Replicas: int32(replicas), Ports: ports, Task: &shoalv1.TaskSpec{Command: []string{"/bin/true"}}, Networks: []*shoalv1.NetworkAttachment{{Network: network}}}}))
+	_, err := c.ctl.CreateService(ctx, &shoalv1.CreateServiceRequest{Spec: &shoalv1.ServiceSpec{
+		Name: name, Replicas: int32(replicas), Ports: ports, Task: &shoalv1.TaskSpec{Command: []string{"/bin/true"}}, Networks: []*shoalv1.NetworkAttachment{{Network: network}}}})
 	return err
 }
 
@@ -162,7 +162,7 @@ func (c *cluster) createService(ctx context.Context, name, network string, repli
 func (c *cluster) awaitServices(ctx context.Context, names ...string) (*shoalv1.WatchResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	stream, err := c.ctl.Watch(ctx, connect.NewRequest(&shoalv1.WatchRequest{Services: names}))
+	stream, err := c.ctl.Watch(ctx, &shoalv1.WatchRequest{Services: names})
 	if err != nil {
 		return nil, err
 	}
@@ -195,12 +195,12 @@ func until(ctx context.Context, every time.Duration, wrong func() (string, error
 
 // missing tells how many replicas of some services, or of all, don't run.
 func (c *cluster) missing(ctx context.Context, services ...string) (string, error) {
-	resp, err := c.ctl.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{Refs: services}))
+	resp, err := c.ctl.ListServices(ctx, &shoalv1.ListServicesRequest{Refs: services})
 	if err != nil {
 		return "", err
 	}
 	n := int32(0)
-	for _, s := range resp.Msg.Services {
+	for _, s := range resp.Services {
 		n += max(0, s.Desired-s.Running)
 	}
 	if n == 0 {
@@ -212,11 +212,11 @@ func (c *cluster) missing(ctx context.Context, services ...string) (string, erro
 // servicesOf returns the IDs of the services that have a task on a crew's nodes.
 func (c *cluster) servicesOf(ctx context.Context, p *process) (ids []string, err error) {
 	for i := range p.count {
-		resp, err := c.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Node: fmt.Sprintf("n%d", p.first+i)}))
+		resp, err := c.ctl.ListTasks(ctx, &shoalv1.ListTasksRequest{Node: fmt.Sprintf("n%d", p.first+i)})
 		if err != nil {
 			return nil, err
 		}
-		for _, w := range resp.Msg.Tasks {
+		for _, w := range resp.Tasks {
 			t, err := api.ToTask(w)
 			if err != nil {
 				return nil, err
@@ -293,23 +293,23 @@ func (c *cluster) compare(services []*shoalv1.Service, tasks []*shoalv1.Task) (h
 // returns when the last one changed, and how many tasks were lost so far.
 func (c *cluster) verify(ctx context.Context) (last time.Time, lost int, err error) {
 	err = until(ctx, 2*time.Second, func() (string, error) {
-		services, err := c.ctl.ListServices(ctx, connect.NewRequest(&shoalv1.ListServicesRequest{}))
+		services, err := c.ctl.ListServices(ctx, &shoalv1.ListServicesRequest{})
 		if err != nil {
 			return "", err
 		}
 		var tasks []*shoalv1.Task
 		for node := range c.names {
-			of, err := c.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Node: node, All: true}))
+			of, err := c.ctl.ListTasks(ctx, &shoalv1.ListTasksRequest{Node: node, All: true})
 			if err != nil {
 				return "", err
 			}
-			tasks = append(tasks, of.Msg.Tasks...)
+			tasks = append(tasks, of.Tasks...)
 		}
 		lost = len(tasks)
-		for _, s := range services.Msg.Services {
+		for _, s := range services.Services {
 			lost -= int(s.Desired)
 		}
-		have, wrong, err := c.compare(services.Msg.Services, tasks)
+		have, wrong, err := c.compare(services.Services, tasks)
 		for _, s := range have {
 			if s.Changed.After(last) {
 				last = s.Changed

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
@@ -137,7 +135,7 @@ func (c *cluster) fill(ctx context.Context) error {
 
 // rest measures the cluster while nothing changes.
 func (c *cluster) rest(ctx context.Context) error {
-	tasks, err := c.ctl.ListTasks(ctx, connect.NewRequest(&shoalv1.ListTasksRequest{Node: fmt.Sprintf("n%d", alone)}))
+	tasks, err := c.ctl.ListTasks(ctx, &shoalv1.ListTasksRequest{Node: fmt.Sprintf("n%d", alone)})
 	if err != nil {
 		return err
 	}
@@ -145,7 +143,7 @@ func (c *cluster) rest(ctx context.Context) error {
 	leader, worker, others := meter(c.leader), meter(c.procs[managers]), meter(c.procs[alone:]...)
 	sleep.For(ctx, c.idle)
 	_, cores, mb := worker()
-	row(fmt.Sprintf("an idle agent with %d tasks", len(tasks.Msg.Tasks)), "%.1f %% of a core, %d MB", 100*cores, mb)
+	row(fmt.Sprintf("an idle agent with %d tasks", len(tasks.Tasks)), "%.1f %% of a core, %d MB", 100*cores, mb)
 	_, cores, mb = leader()
 	row("the idle leader", "%.2f cores, %d MB", cores, mb)
 	_, cores, mb = others()
@@ -186,7 +184,7 @@ func (c *cluster) changes(ctx context.Context) error {
 			return err
 		}
 		began, names := time.Now(), c.servicesOn(i*private/rounds)
-		if _, err := c.ctl.UpdateService(ctx, connect.NewRequest(&shoalv1.UpdateServiceRequest{Ref: names[0], Replicas: new(int32(c.replicas + 1))})); err != nil {
+		if _, err := c.ctl.UpdateService(ctx, &shoalv1.UpdateServiceRequest{Ref: names[0], Replicas: new(int32(c.replicas + 1))}); err != nil {
 			return err
 		}
 		now, err := c.awaitServices(ctx, names...)

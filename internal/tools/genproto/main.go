@@ -6,16 +6,18 @@
 //
 // The first argument is the import root, where the output goes too. Genproto
 // also writes the code that copies a service's settings between package spec and
-// the messages.
+// the messages, the stubs below internal/api, and most of package client.
 package main
 
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 
 	"github.com/bufbuild/protocompile"
 	"github.com/bufbuild/protocompile/protoutil"
@@ -71,7 +73,7 @@ func run(root string, files []string) error {
 	if err != nil {
 		return err
 	}
-	code, err := settings(req)
+	out, err := ownFiles(root, req)
 	if err != nil {
 		return err
 	}
@@ -82,26 +84,49 @@ func run(root string, files []string) error {
 	for _, plugin := range []string{"protoc-gen-go", "protoc-gen-connect-go"} {
 		cmd := exec.Command("go", "tool", plugin)
 		cmd.Stdin, cmd.Stderr = bytes.NewReader(in), os.Stderr
-		out, err := cmd.Output()
+		answer, err := cmd.Output()
 		if err != nil {
 			return fmt.Errorf("%s: %w", plugin, err)
 		}
 		var resp pluginpb.CodeGeneratorResponse
-		if err := proto.Unmarshal(out, &resp); err != nil {
+		if err := proto.Unmarshal(answer, &resp); err != nil {
 			return fmt.Errorf("%s: %w", plugin, err)
 		}
 		if resp.GetError() != "" {
 			return fmt.Errorf("%s: %s", plugin, resp.GetError())
 		}
 		for _, f := range resp.File {
-			path := filepath.Join(root, f.GetName())
-			if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-				return err
+			code := []byte(f.GetContent())
+			if strings.HasSuffix(f.GetName(), ".connect.go") {
+				if code, err = aliasClients(f.GetContent()); err != nil {
+					return fmt.Errorf("%s: %w", f.GetName(), err)
+				}
 			}
-			if err := os.WriteFile(path, []byte(f.GetContent()), 0o644); err != nil {
-				return err
-			}
+			out[f.GetName()] = code
 		}
 	}
-	return os.WriteFile(filepath.Join(root, settingsFile), code, 0o644)
+	for name, code := range out {
+		path := filepath.Join(root, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			return err
+		}
+		if err := os.WriteFile(path, code, 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ownFiles returns the files that no plugin generates, by their paths relative to root.
+func ownFiles(root string, req *pluginpb.CodeGeneratorRequest) (map[string][]byte, error) {
+	all, err := services(req)
+	if err != nil {
+		return nil, err
+	}
+	out, errs := map[string][]byte{}, make([]error, 4)
+	out[settingsFile], errs[0] = settings(req)
+	out[rpcFile], errs[1] = stubs(rpcTemplate, all)
+	out[typedFile], errs[2] = stubs(typedTemplate, all)
+	out[publicFile], errs[3] = publicClient(filepath.Join(root, clientDir))
+	return out, errors.Join(errs...)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,16 +23,6 @@ func generated(t *testing.T, oldAndNew ...string) ([]byte, error) {
 		t.Fatal(err)
 	}
 	return settings(req)
-}
-
-func TestSettingsAreCurrent(t *testing.T) {
-	want, err := generated(t)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, err := os.ReadFile("../../../api/" + settingsFile); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("api/%s is out of date (%v): run 'make generate'", settingsFile, err)
-	}
 }
 
 func TestEveryMismatchIsNamed(t *testing.T) {

@@ -9,11 +9,12 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	public "github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack"
 )
@@ -28,7 +29,7 @@ func ours(labels map[string]string) bool { return labels[spec.LabelStack] == sta
 // objects returns the stack's networks, configs and services. The cases have no secrets, whose data can't be read.
 func (s *site) objects(ctx context.Context) (lines []string, _ error) {
 	networks, _, err1 := s.api.Networks(ctx)
-	configs, err2 := s.api.Control.ListBlobs(ctx, connect.NewRequest(&shoalv1.ListBlobsRequest{Kind: string(spec.KindConfig)}))
+	configs, err2 := s.api.Control.ListBlobs(ctx, &shoalv1.ListBlobsRequest{Kind: string(spec.KindConfig)})
 	services, err3 := s.api.Services(ctx)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return nil, err
@@ -48,7 +49,7 @@ func (s *site) objects(ctx context.Context) (lines []string, _ error) {
 				Gateways: n.Gateways, IpRanges: n.IpRanges, Mtu: n.Mtu, Internal: n.Internal, Options: n.Options, Policy: n.Policy})
 		}
 	}
-	for _, c := range configs.Msg.Blobs {
+	for _, c := range configs.Blobs {
 		if ours(c.Labels) {
 			marks = append(marks, c.Id, idMark(c.Name))
 			add("config", &shoalv1.Blob{Kind: c.Kind, Name: c.Name, Labels: c.Labels, Data: c.Data, Templating: c.Templating})
@@ -91,11 +92,11 @@ func (s *site) create(ctx context.Context, kind string, text []byte) (name, id s
 		n, err := s.api.CreateNetwork(ctx, network)
 		return network.Name, n.GetId(), err
 	case "config":
-		resp, err := s.api.Control.CreateBlob(ctx, connect.NewRequest(&shoalv1.CreateBlobRequest{Blob: config}))
+		resp, err := s.api.Control.CreateBlob(ctx, &shoalv1.CreateBlobRequest{Blob: config})
 		if err != nil {
 			return "", "", err
 		}
-		return config.Name, resp.Msg.GetBlob().GetId(), nil
+		return config.Name, resp.GetBlob().GetId(), nil
 	}
 	v, err := s.api.CreateService(ctx, service)
 	return service.Name, v.GetId(), err
@@ -103,7 +104,7 @@ func (s *site) create(ctx context.Context, kind string, text []byte) (name, id s
 
 // clear removes the stack.
 func (s *site) clear(ctx context.Context) error {
-	if err := stack.Delete(ctx, s.api, stackName, true, func(string) {}); !errors.Is(err, stack.ErrNothing) {
+	if err := stack.Delete(ctx, typed.Of[public.Client](s.api), stackName, true, func(string) {}); !errors.Is(err, stack.ErrNothing) {
 		return err
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/testkit/leftover"
 	"github.com/shoalnet/shoal/lab"

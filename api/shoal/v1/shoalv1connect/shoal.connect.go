@@ -21,6 +21,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/typed"
 	http "net/http"
 	strings "strings"
 )
@@ -342,143 +343,9 @@ const (
 )
 
 // ControlClient is a client for the shoal.v1.Control service.
-type ControlClient interface {
-	CreateNetwork(context.Context, *connect.Request[v1.CreateNetworkRequest]) (*connect.Response[v1.CreateNetworkResponse], error)
-	ListNetworks(context.Context, *connect.Request[v1.ListNetworksRequest]) (*connect.Response[v1.ListNetworksResponse], error)
-	RemoveNetwork(context.Context, *connect.Request[v1.RemoveNetworkRequest]) (*connect.Response[v1.RemoveNetworkResponse], error)
-	// EncryptNetwork begins to turn encryption on. ListNetworks tells how far the nodes are.
-	EncryptNetwork(context.Context, *connect.Request[v1.EncryptNetworkRequest]) (*connect.Response[v1.EncryptNetworkResponse], error)
-	ConnectNetwork(context.Context, *connect.Request[v1.ConnectNetworkRequest]) (*connect.Response[v1.ConnectNetworkResponse], error)
-	DisconnectNetwork(context.Context, *connect.Request[v1.DisconnectNetworkRequest]) (*connect.Response[v1.DisconnectNetworkResponse], error)
-	// Floating addresses. A change returns when it is stored; ListAddresses tells how far the nodes are.
-	CreateAddress(context.Context, *connect.Request[v1.CreateAddressRequest]) (*connect.Response[v1.CreateAddressResponse], error)
-	UpdateAddress(context.Context, *connect.Request[v1.UpdateAddressRequest]) (*connect.Response[v1.UpdateAddressResponse], error)
-	MoveAddress(context.Context, *connect.Request[v1.MoveAddressRequest]) (*connect.Response[v1.MoveAddressResponse], error)
-	ListAddresses(context.Context, *connect.Request[v1.ListAddressesRequest]) (*connect.Response[v1.ListAddressesResponse], error)
-	// Returns when no node that reports to the leader has the address.
-	RemoveAddress(context.Context, *connect.Request[v1.RemoveAddressRequest]) (*connect.Response[v1.RemoveAddressResponse], error)
-	CreateService(context.Context, *connect.Request[v1.CreateServiceRequest]) (*connect.Response[v1.CreateServiceResponse], error)
-	UpdateService(context.Context, *connect.Request[v1.UpdateServiceRequest]) (*connect.Response[v1.UpdateServiceResponse], error)
-	ListServices(context.Context, *connect.Request[v1.ListServicesRequest]) (*connect.Response[v1.ListServicesResponse], error)
-	RemoveService(context.Context, *connect.Request[v1.RemoveServiceRequest]) (*connect.Response[v1.RemoveServiceResponse], error)
-	CreateTask(context.Context, *connect.Request[v1.CreateTaskRequest]) (*connect.Response[v1.CreateTaskResponse], error)
-	ListTasks(context.Context, *connect.Request[v1.ListTasksRequest]) (*connect.Response[v1.ListTasksResponse], error)
-	StopTask(context.Context, *connect.Request[v1.StopTaskRequest]) (*connect.Response[v1.StopTaskResponse], error)
-	// StartTask has a task of its own run again, under its ID.
-	StartTask(context.Context, *connect.Request[v1.StartTaskRequest]) (*connect.Response[v1.StartTaskResponse], error)
-	RenameTask(context.Context, *connect.Request[v1.RenameTaskRequest]) (*connect.Response[v1.RenameTaskResponse], error)
-	// UpdateTask changes the limits and the restart policy of a task that is no service's.
-	UpdateTask(context.Context, *connect.Request[v1.UpdateTaskRequest]) (*connect.Response[v1.UpdateTaskResponse], error)
-	// Of secrets and configs, by kind.
-	CreateBlob(context.Context, *connect.Request[v1.CreateBlobRequest]) (*connect.Response[v1.CreateBlobResponse], error)
-	UpdateBlob(context.Context, *connect.Request[v1.UpdateBlobRequest]) (*connect.Response[v1.UpdateBlobResponse], error)
-	ReplaceBlob(context.Context, *connect.Request[v1.ReplaceBlobRequest]) (*connect.Response[v1.ReplaceBlobResponse], error)
-	ListBlobs(context.Context, *connect.Request[v1.ListBlobsRequest]) (*connect.Response[v1.ListBlobsResponse], error)
-	RemoveBlob(context.Context, *connect.Request[v1.RemoveBlobRequest]) (*connect.Response[v1.RemoveBlobResponse], error)
-	// TaskBlobs gives a node what its tasks need.
-	TaskBlobs(context.Context, *connect.Request[v1.TaskBlobsRequest]) (*connect.Response[v1.TaskBlobsResponse], error)
-	// RenewLeases lets a node's single writers start, or run on.
-	RenewLeases(context.Context, *connect.Request[v1.RenewLeasesRequest]) (*connect.Response[v1.RenewLeasesResponse], error)
-	// ListVolumes tells which nodes have which volumes, what is being moved, and what needs attention.
-	ListVolumes(context.Context, *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error)
-	// MoveVolume begins or cancels the move of a volume to another node. ListVolumes tells how far it is.
-	MoveVolume(context.Context, *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error)
-	// ListRoutes lists the routes of services, with their certificates.
-	ListRoutes(context.Context, *connect.Request[v1.ListRoutesRequest]) (*connect.Response[v1.ListRoutesResponse], error)
-	// RenewRoute has a host's certificate ordered now. ListRoutes tells the outcome.
-	RenewRoute(context.Context, *connect.Request[v1.RenewRouteRequest]) (*connect.Response[v1.RenewRouteResponse], error)
-	ShowProxy(context.Context, *connect.Request[v1.ShowProxyRequest]) (*connect.Response[v1.ShowProxyResponse], error)
-	UpdateProxy(context.Context, *connect.Request[v1.UpdateProxyRequest]) (*connect.Response[v1.UpdateProxyResponse], error)
-	// ShowRouteCA returns the certificate of the cluster's CA for routes, which it creates if there is none.
-	ShowRouteCA(context.Context, *connect.Request[v1.ShowRouteCARequest]) (*connect.Response[v1.ShowRouteCAResponse], error)
-	// ProxyCertificates gives a node of the proxy the certificates and keys that have changed.
-	ProxyCertificates(context.Context, *connect.Request[v1.ProxyCertificatesRequest]) (*connect.Response[v1.ProxyCertificatesResponse], error)
-	// ProxyChallenges gives a node of the proxy the answers to the open HTTP-01 challenges.
-	ProxyChallenges(context.Context, *connect.Request[v1.ProxyChallengesRequest]) (*connect.Response[v1.ProxyChallengesResponse], error)
-	// CheckChanges tries changes on a copy of the cluster's state. It changes nothing.
-	CheckChanges(context.Context, *connect.Request[v1.CheckChangesRequest]) (*connect.Response[v1.CheckChangesResponse], error)
-	ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error)
-	UpdateNode(context.Context, *connect.Request[v1.UpdateNodeRequest]) (*connect.Response[v1.UpdateNodeResponse], error)
-	RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error)
-	// Events streams what happens in the cluster, as the leader sees it.
-	Events(context.Context, *connect.Request[v1.EventsRequest]) (*connect.ServerStreamForClient[v1.Event], error)
-	// Watch streams services, tasks, volumes with their moves, floating addresses and nodes: at first, after each
-	// change, and every second.
-	Watch(context.Context, *connect.Request[v1.WatchRequest]) (*connect.ServerStreamForClient[v1.WatchResponse], error)
-	ShowCluster(context.Context, *connect.Request[v1.ShowClusterRequest]) (*connect.Response[v1.ShowClusterResponse], error)
-	UpdateCluster(context.Context, *connect.Request[v1.UpdateClusterRequest]) (*connect.Response[v1.UpdateClusterResponse], error)
-	// EnableMesh has the nodes move into the mesh, one after the other.
-	EnableMesh(context.Context, *connect.Request[v1.EnableMeshRequest]) (*connect.Response[v1.EnableMeshResponse], error)
-	// Join tokens and the cluster's authority.
-	ShowToken(context.Context, *connect.Request[v1.ShowTokenRequest]) (*connect.Response[v1.ShowTokenResponse], error)
-	RotateToken(context.Context, *connect.Request[v1.RotateTokenRequest]) (*connect.Response[v1.RotateTokenResponse], error)
-	ShowCA(context.Context, *connect.Request[v1.ShowCARequest]) (*connect.Response[v1.ShowCAResponse], error)
-	RotateCA(context.Context, *connect.Request[v1.RotateCARequest]) (*connect.Response[v1.RotateCAResponse], error)
-	// RotateEncryption gives encrypted networks new keys. Every node makes its own.
-	RotateEncryption(context.Context, *connect.Request[v1.RotateEncryptionRequest]) (*connect.Response[v1.RotateEncryptionResponse], error)
-	// EncryptCluster begins to turn encryption on for all overlay networks. ShowCluster tells how far the nodes are.
-	EncryptCluster(context.Context, *connect.Request[v1.EncryptClusterRequest]) (*connect.Response[v1.EncryptClusterResponse], error)
-	// Returns when the change is stored; ShowCluster tells how far the managers are.
-	SetAutolock(context.Context, *connect.Request[v1.SetAutolockRequest]) (*connect.Response[v1.SetAutolockResponse], error)
-	UnlockKey(context.Context, *connect.Request[v1.UnlockKeyRequest]) (*connect.Response[v1.UnlockKeyResponse], error)
-	// SaveSnapshot returns all that the managers hold, their keys included.
-	SaveSnapshot(context.Context, *connect.Request[v1.SaveSnapshotRequest]) (*connect.Response[v1.SaveSnapshotResponse], error)
-	// Users, and what they did.
-	CreateUser(context.Context, *connect.Request[v1.CreateUserRequest]) (*connect.Response[v1.CreateUserResponse], error)
-	UpdateUser(context.Context, *connect.Request[v1.UpdateUserRequest]) (*connect.Response[v1.UpdateUserResponse], error)
-	ListUsers(context.Context, *connect.Request[v1.ListUsersRequest]) (*connect.Response[v1.ListUsersResponse], error)
-	RemoveUser(context.Context, *connect.Request[v1.RemoveUserRequest]) (*connect.Response[v1.RemoveUserResponse], error)
-	// AcceptInvitation needs no certificate. It can be repeated with the same key.
-	AcceptInvitation(context.Context, *connect.Request[v1.AcceptInvitationRequest]) (*connect.Response[v1.Login], error)
-	RenewLogin(context.Context, *connect.Request[v1.RenewLoginRequest]) (*connect.Response[v1.Login], error)
-	// ShowLogin returns the user who calls.
-	ShowLogin(context.Context, *connect.Request[v1.ShowLoginRequest]) (*connect.Response[v1.ShowLoginResponse], error)
-	// ShowPageToken returns a token with which the calling user signs in to the page.
-	ShowPageToken(context.Context, *connect.Request[v1.ShowPageTokenRequest]) (*connect.Response[v1.ShowPageTokenResponse], error)
-	ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error)
-	// Agents only.
-	CheckPageToken(context.Context, *connect.Request[v1.CheckPageTokenRequest]) (*connect.Response[v1.CheckPageTokenResponse], error)
-	RecordAudit(context.Context, *connect.Request[v1.RecordAuditRequest]) (*connect.Response[v1.RecordAuditResponse], error)
-	// Authorize tells a node whether a user may make a call there, and records it.
-	Authorize(context.Context, *connect.Request[v1.AuthorizeRequest]) (*connect.Response[v1.AuthorizeResponse], error)
-	// ReadView returns lists with only the fields that service discovery needs.
-	ReadView(context.Context, *connect.Request[v1.ReadViewRequest]) (*connect.Response[v1.ReadViewResponse], error)
-	RenewCertificate(context.Context, *connect.Request[v1.RenewCertificateRequest]) (*connect.Response[v1.RenewCertificateResponse], error)
-	LeaveNode(context.Context, *connect.Request[v1.LeaveNodeRequest]) (*connect.Response[v1.LeaveNodeResponse], error)
-	JoinNode(context.Context, *connect.Request[v1.JoinNodeRequest]) (*connect.Response[v1.JoinNodeResponse], error)
-	// Adopt takes over the containers and bridge networks that a node had before it joined.
-	Adopt(context.Context, *connect.Request[v1.AdoptRequest]) (*connect.Response[v1.AdoptResponse], error)
-	// AdmitManager lets a manager without a store begin anew, as a new voter.
-	AdmitManager(context.Context, *connect.Request[v1.AdmitManagerRequest]) (*connect.Response[v1.AdmitManagerResponse], error)
-	Assignments(context.Context, *connect.Request[v1.AssignmentsRequest]) (*connect.ServerStreamForClient[v1.AssignmentsResponse], error)
-	Report(context.Context, *connect.Request[v1.ReportRequest]) (*connect.Response[v1.ReportResponse], error)
-	// CheckEndpoints tells a node what the managers did not give of what others say
-	// they have.
-	CheckEndpoints(context.Context, *connect.Request[v1.CheckEndpointsRequest]) (*connect.Response[v1.CheckEndpointsResponse], error)
-	// FindImage tells a node which others have an image that it is to run, and permits
-	// it to read the image from them.
-	FindImage(context.Context, *connect.Request[v1.FindImageRequest]) (*connect.Response[v1.FindImageResponse], error)
-	// CheckImages tells a node which of its images services can still need.
-	CheckImages(context.Context, *connect.Request[v1.CheckImagesRequest]) (*connect.Response[v1.CheckImagesResponse], error)
-	// ListImageNeeds lists the images that services can still need, and the nodes that have them.
-	ListImageNeeds(context.Context, *connect.Request[v1.ListImageNeedsRequest]) (*connect.Response[v1.ListImageNeedsResponse], error)
-	// SyncVolumes tells the leader which volumes a node has, and returns the node's moves.
-	SyncVolumes(context.Context, *connect.Request[v1.SyncVolumesRequest]) (*connect.Response[v1.SyncVolumesResponse], error)
-	// A node's calls for the containers of other programs on it. Workers may make them, too.
-	ListAttachable(context.Context, *connect.Request[v1.ListAttachableRequest]) (*connect.Response[v1.ListAttachableResponse], error)
-	ListAttached(context.Context, *connect.Request[v1.ListAttachedRequest]) (*connect.Response[v1.ListAttachedResponse], error)
-	ChangeAttached(context.Context, *connect.Request[v1.ChangeAttachedRequest]) (*connect.Response[v1.ChangeAttachedResponse], error)
-	// A node's own config-only networks. Workers may make this call, too.
-	ConfigureNetwork(context.Context, *connect.Request[v1.ConfigureNetworkRequest]) (*connect.Response[v1.ConfigureNetworkResponse], error)
-	// OfferAddress names a free address, and another one each time. It allocates nothing.
-	OfferAddress(context.Context, *connect.Request[v1.OfferAddressRequest]) (*connect.Response[v1.OfferAddressResponse], error)
-	// A node's calls for its own containers and bridge networks. Workers may make them, too.
-	ChangeOwnTask(context.Context, *connect.Request[v1.ChangeOwnTaskRequest]) (*connect.Response[v1.ChangeOwnTaskResponse], error)
-	ChangeOwnNetwork(context.Context, *connect.Request[v1.ChangeOwnNetworkRequest]) (*connect.Response[v1.ChangeOwnNetworkResponse], error)
-	ListOwnNetworks(context.Context, *connect.Request[v1.ListOwnNetworksRequest]) (*connect.Response[v1.ListOwnNetworksResponse], error)
-	// NoteRemoteChange adds an event to the cluster's, and remembers the change for doctor.
-	NoteRemoteChange(context.Context, *connect.Request[v1.NoteRemoteChangeRequest]) (*connect.Response[v1.NoteRemoteChangeResponse], error)
-}
+//
+// It has a method for each one of [ControlHandler].
+type ControlClient = typed.ControlClient
 
 // NewControlClient constructs a client for the shoal.v1.Control service. By default, it uses the
 // Connect protocol with the binary Protobuf Codec, asks for gzipped responses, and sends
@@ -2792,86 +2659,9 @@ func (UnimplementedControlHandler) NoteRemoteChange(context.Context, *connect.Re
 }
 
 // NodeClient is a client for the shoal.v1.Node service.
-type NodeClient interface {
-	// Images and volumes of the node.
-	ImageList(context.Context, *connect.Request[v1.ImageListRequest]) (*connect.Response[v1.ImageListResponse], error)
-	ImagePull(context.Context, *connect.Request[v1.ImagePullRequest]) (*connect.ServerStreamForClient[v1.ImagePullResponse], error)
-	// ImagePush sends an image to its registry.
-	ImagePush(context.Context, *connect.Request[v1.ImagePushRequest]) (*connect.ServerStreamForClient[v1.ImagePushResponse], error)
-	ImageResolve(context.Context, *connect.Request[v1.ImageResolveRequest]) (*connect.Response[v1.ImageResolveResponse], error)
-	ImageRemove(context.Context, *connect.Request[v1.ImageRemoveRequest]) (*connect.Response[v1.ImageRemoveResponse], error)
-	ImagePrune(context.Context, *connect.Request[v1.ImagePruneRequest]) (*connect.Response[v1.ImageRemoveResponse], error)
-	ImageInspect(context.Context, *connect.Request[v1.ImageInspectRequest]) (*connect.Response[v1.ImageInspectResponse], error)
-	ImageLoad(context.Context) *connect.ClientStreamForClient[v1.ImageLoadRequest, v1.ImageLoadResponse]
-	ImageTag(context.Context, *connect.Request[v1.ImageTagRequest]) (*connect.Response[v1.ImageTagResponse], error)
-	ImageSave(context.Context, *connect.Request[v1.ImageSaveRequest]) (*connect.ServerStreamForClient[v1.ImageSaveResponse], error)
-	// ImageFetch takes an image from other nodes.
-	ImageFetch(context.Context, *connect.Request[v1.ImageFetchRequest]) (*connect.ServerStreamForClient[v1.ImagePullResponse], error)
-	// ImageRead sends a part of an image to another node.
-	ImageRead(context.Context, *connect.Request[v1.ImageReadRequest]) (*connect.ServerStreamForClient[v1.ImageReadResponse], error)
-	// RegistryLogin tries a login at its registry. It keeps nothing.
-	RegistryLogin(context.Context, *connect.Request[v1.RegistryLoginRequest]) (*connect.Response[v1.RegistryLoginResponse], error)
-	// VolumeKeep has volumes without a name outlast their task.
-	VolumeKeep(context.Context, *connect.Request[v1.VolumeKeepRequest]) (*connect.Response[v1.VolumeKeepResponse], error)
-	VolumeList(context.Context, *connect.Request[v1.VolumeListRequest]) (*connect.Response[v1.VolumeListResponse], error)
-	VolumeCreate(context.Context, *connect.Request[v1.VolumeCreateRequest]) (*connect.Response[v1.VolumeCreateResponse], error)
-	VolumeRemove(context.Context, *connect.Request[v1.VolumeRemoveRequest]) (*connect.Response[v1.VolumeRemoveResponse], error)
-	// VolumeExport and VolumeImport move the files of a volume as a tar archive.
-	VolumeExport(context.Context, *connect.Request[v1.VolumeExportRequest]) (*connect.ServerStreamForClient[v1.VolumeExportResponse], error)
-	VolumeImport(context.Context) *connect.ClientStreamForClient[v1.VolumeImportRequest, v1.VolumeImportResponse]
-	// VolumeRead sends the changes of a volume to the node that it is moved to.
-	VolumeRead(context.Context) *connect.BidiStreamForClient[v1.VolumeReadRequest, v1.VolumeReadResponse]
-	Exec(context.Context) *connect.BidiStreamForClient[v1.ExecRequest, v1.ExecResponse]
-	// Signal sends a signal to what Exec runs, or is attached to. In the stream of Exec it would
-	// wait behind input that the program doesn't read.
-	Signal(context.Context, *connect.Request[v1.SignalRequest]) (*connect.Response[v1.SignalResponse], error)
-	// Copy moves files between a running task and an archive (tar).
-	Copy(context.Context) *connect.BidiStreamForClient[v1.CopyRequest, v1.CopyResponse]
-	// Forward carries one TCP connection to a port of a task.
-	Forward(context.Context) *connect.BidiStreamForClient[v1.ForwardRequest, v1.ForwardResponse]
-	Logs(context.Context, *connect.Request[v1.LogsRequest]) (*connect.ServerStreamForClient[v1.LogsResponse], error)
-	Wait(context.Context, *connect.Request[v1.WaitRequest]) (*connect.Response[v1.WaitResponse], error)
-	// Kill sends a signal to a task's program.
-	Kill(context.Context, *connect.Request[v1.KillRequest]) (*connect.Response[v1.KillResponse], error)
-	// Pause freezes the processes of a task, or has them go on.
-	Pause(context.Context, *connect.Request[v1.PauseRequest]) (*connect.Response[v1.PauseResponse], error)
-	// Limit sets the limits of a running task.
-	Limit(context.Context, *connect.Request[v1.LimitRequest]) (*connect.Response[v1.LimitResponse], error)
-	// Changes lists the files of a container that are not as in its image.
-	Changes(context.Context, *connect.Request[v1.ChangesRequest]) (*connect.ServerStreamForClient[v1.ChangesResponse], error)
-	// Export sends the files of a container as an archive (tar), without what is mounted.
-	Export(context.Context, *connect.Request[v1.ExportRequest]) (*connect.ServerStreamForClient[v1.ExportResponse], error)
-	// Commit makes an image of the files of a container.
-	Commit(context.Context, *connect.Request[v1.CommitRequest]) (*connect.Response[v1.CommitResponse], error)
-	// Top lists the processes of a task, as ps(1) of the node does.
-	Top(context.Context, *connect.Request[v1.TopRequest]) (*connect.Response[v1.TopResponse], error)
-	// Tasks are those that the node runs, as it sees them: the managers needn't
-	// answer for that.
-	Tasks(context.Context, *connect.Request[v1.TasksRequest]) (*connect.Response[v1.TasksResponse], error)
-	// LocalTasks are all tasks of the node, also those that don't run, with what only the node knows of them.
-	LocalTasks(context.Context, *connect.Request[v1.LocalTasksRequest]) (*connect.Response[v1.LocalTasksResponse], error)
-	// LocalEvents streams what happens to the node's containers, images and volumes, in Docker's words.
-	LocalEvents(context.Context, *connect.Request[v1.EventsRequest]) (*connect.ServerStreamForClient[v1.Event], error)
-	// RecordEvent adds an event to those of LocalEvents.
-	RecordEvent(context.Context, *connect.Request[v1.RecordEventRequest]) (*connect.Response[v1.RecordEventResponse], error)
-	// Stats tells what the node's tasks have sent and received.
-	Stats(context.Context, *connect.Request[v1.StatsRequest]) (*connect.Response[v1.StatsResponse], error)
-	// Kernel tells what the node's kernel holds of virtual IPs.
-	Kernel(context.Context, *connect.Request[v1.KernelRequest]) (*connect.Response[v1.KernelResponse], error)
-	// Trace finds out, without sending it, what the node's kernel would do with a packet.
-	Trace(context.Context, *connect.Request[v1.TraceRequest]) (*connect.Response[v1.TraceResponse], error)
-	// Probe sends echoes over the overlay to another node, and tells what is wrong with that path.
-	Probe(context.Context, *connect.Request[v1.ProbeRequest]) (*connect.Response[v1.ProbeResponse], error)
-	// Flows tells which connections the node's kernel tracks, and what rules refused.
-	Flows(context.Context, *connect.Request[v1.FlowsRequest]) (*connect.Response[v1.FlowsResponse], error)
-	// Requests returns the node's counts of connections to a service in the last hour.
-	Requests(context.Context, *connect.Request[v1.RequestsRequest]) (*connect.Response[v1.RequestsResponse], error)
-	// RouteStats returns the counts of the requests that the node's proxy has answered.
-	RouteStats(context.Context, *connect.Request[v1.RouteStatsRequest]) (*connect.Response[v1.RouteStatsResponse], error)
-	// Examine returns the warnings and problems that doctor finds on the node, without the checks
-	// that read the managers' lists.
-	Examine(context.Context, *connect.Request[v1.DoctorRequest]) (*connect.Response[v1.DoctorResponse], error)
-}
+//
+// It has a method for each one of [NodeHandler].
+type NodeClient = typed.NodeClient
 
 // NewNodeClient constructs a client for the shoal.v1.Node service. By default, it uses the Connect
 // protocol with the binary Protobuf Codec, asks for gzipped responses, and sends uncompressed
@@ -4072,15 +3862,9 @@ func (UnimplementedNodeHandler) Examine(context.Context, *connect.Request[v1.Doc
 }
 
 // LocalClient is a client for the shoal.v1.Local service.
-type LocalClient interface {
-	Info(context.Context, *connect.Request[v1.InfoRequest]) (*connect.Response[v1.InfoResponse], error)
-	Init(context.Context, *connect.Request[v1.InitRequest]) (*connect.Response[v1.InitResponse], error)
-	Join(context.Context, *connect.Request[v1.JoinRequest]) (*connect.Response[v1.JoinResponse], error)
-	Leave(context.Context, *connect.Request[v1.LeaveRequest]) (*connect.Response[v1.LeaveResponse], error)
-	Doctor(context.Context, *connect.Request[v1.DoctorRequest]) (*connect.Response[v1.DoctorResponse], error)
-	Unlock(context.Context, *connect.Request[v1.UnlockRequest]) (*connect.Response[v1.UnlockResponse], error)
-	RestoreSnapshot(context.Context, *connect.Request[v1.RestoreSnapshotRequest]) (*connect.Response[v1.InitResponse], error)
-}
+//
+// It has a method for each one of [LocalHandler].
+type LocalClient = typed.LocalClient
 
 // NewLocalClient constructs a client for the shoal.v1.Local service. By default, it uses the
 // Connect protocol with the binary Protobuf Codec, asks for gzipped responses, and sends

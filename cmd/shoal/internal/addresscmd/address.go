@@ -4,12 +4,11 @@ package addresscmd
 import (
 	"context"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // New returns the command 'address'.
@@ -44,7 +43,7 @@ func remove(c *cli.Env) *cobra.Command {
 					return err
 				}
 				req := &shoalv1.RemoveAddressRequest{Ref: found[0].GetId()}
-				_, err = c.Control().RemoveAddress(cmd.Context(), connect.NewRequest(req))
+				_, err = c.Control().RemoveAddress(cmd.Context(), req)
 				return err
 			})
 		},

@@ -7,15 +7,14 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -189,7 +188,7 @@ connection is lost. The command prints the new holder.`,
 				return fmt.Errorf("address %s can't move to node %s: %s", a.GetName(), name, why)
 			}
 			req := &shoalv1.MoveAddressRequest{Ref: a.GetId(), Node: nodes[0].GetId()}
-			if _, err = c.Control().MoveAddress(ctx, connect.NewRequest(req)); err == nil && !detach {
+			if _, err = c.Control().MoveAddress(ctx, req); err == nil && !detach {
 				err = awaitHolder(ctx, c, a.GetId(), name)
 			}
 			if err == nil {

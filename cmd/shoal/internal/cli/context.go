@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // GlobalFlags declares the flags that say which agent a command talks to.
@@ -87,7 +87,7 @@ func (c *Env) LoggedOut(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, loginWait)
 	defer cancel()
-	_, err := c.Control().ShowLogin(ctx, connect.NewRequest(&shoalv1.ShowLoginRequest{}))
+	_, err := c.Control().ShowLogin(ctx, &shoalv1.ShowLoginRequest{})
 	if connect.CodeOf(err) != connect.CodeUnauthenticated {
 		return nil
 	}

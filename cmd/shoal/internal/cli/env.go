@@ -4,11 +4,9 @@ import (
 	"context"
 	"io"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // DefaultSocket is where the agent listens unless it is told otherwise.
@@ -37,13 +35,13 @@ func (c *Env) API() *client.Client {
 }
 
 // Control returns the client of the managers' API.
-func (c *Env) Control() shoalv1connect.ControlClient { return c.API().Control }
+func (c *Env) Control() rpc.ControlClient { return c.API().Control }
 
 // Node returns the client of the API for tasks, images and volumes on a node.
-func (c *Env) Node() shoalv1connect.NodeClient { return c.API().Node }
+func (c *Env) Node() rpc.NodeClient { return c.API().Node }
 
 // Local returns the client of the agent's own API.
-func (c *Env) Local() shoalv1connect.LocalClient { return c.API().Local }
+func (c *Env) Local() rpc.LocalClient { return c.API().Local }
 
 // Nodes returns the named nodes, or all of them, and their names by ID.
 func (c *Env) Nodes(ctx context.Context, refs ...string) ([]*shoalv1.NodeInfo, client.Names, error) {
@@ -96,9 +94,9 @@ func (c *Env) RunningTask(ctx context.Context, ref string) (*shoalv1.Task, error
 
 // Self returns the ID of the node whose agent answers, or "" while it is in no cluster.
 func (c *Env) Self(ctx context.Context) (string, error) {
-	info, err := c.Local().Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	info, err := c.Local().Info(ctx, &shoalv1.InfoRequest{})
 	if err != nil {
 		return "", err
 	}
-	return info.Msg.Node.GetId(), nil
+	return info.Node.GetId(), nil
 }

@@ -7,9 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
-
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -65,7 +64,7 @@ const callsAtOnce = 16
 
 // AskReady asks every ready node, for 5 s each at most, and passes on each answer or error with the node's name. It
 // fails if the nodes can't be listed, or if ctx ends.
-func AskReady[Q, A any](ctx context.Context, c *Env, msg *Q, ask func(context.Context, *connect.Request[Q]) (*connect.Response[A], error), took func(node string, answer *A, err error)) error {
+func AskReady[Q, A any](ctx context.Context, c *Env, msg *Q, ask func(context.Context, *Q) (*A, error), took func(node string, answer *A, err error)) error {
 	nodes, _, err := c.Nodes(ctx)
 	if err != nil {
 		return err
@@ -74,13 +73,12 @@ func AskReady[Q, A any](ctx context.Context, c *Env, msg *Q, ask func(context.Co
 		if n.Status != spec.NodeReady {
 			continue
 		}
-		req := client.ForNode(msg, n.Id)
 		nctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-		resp, err := ask(nctx, req)
+		resp, err := ask(rpc.OnNode(nctx, n.Id), msg)
 		cancel()
 		switch {
 		case err == nil:
-			took(n.Name, resp.Msg, nil)
+			took(n.Name, resp, nil)
 		case ctx.Err() != nil:
 			return err
 		default:

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/complete"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // PointTo turns the error that no task has a name into advice, if a service has that name. In how, NAME and REPLICAS

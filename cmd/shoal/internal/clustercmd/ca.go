@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -28,11 +27,10 @@ func caShow(c *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "show", Short: "Show the CA certificate, and the progress of its rotation", Args: cli.Exactly(0),
 		Example: "  shoal ca show\n  shoal ca show --pem > root.pem",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			resp, err := c.Control().ShowCA(cmd.Context(), connect.NewRequest(&shoalv1.ShowCARequest{}))
+			m, err := c.Control().ShowCA(cmd.Context(), &shoalv1.ShowCARequest{})
 			if err != nil {
 				return err
 			}
-			m := resp.Msg
 			root := func(r *shoalv1.ShowCAResponse_Root) map[string]any {
 				if r == nil {
 					return nil
@@ -80,27 +78,27 @@ new CA; then the old CA is no longer trusted. Nodes and services keep working. A
 down doesn't block the rotation, but has to leave and join again if it comes back later. Join
 tokens change too: 'shoal token show' prints the new ones.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			resp, err := c.Control().RotateCA(cmd.Context(), connect.NewRequest(&shoalv1.RotateCARequest{}))
+			resp, err := c.Control().RotateCA(cmd.Context(), &shoalv1.RotateCARequest{})
 			if err != nil {
 				return err
 			}
 			if detach {
-				fmt.Fprintln(c.Out, resp.Msg.Digest)
+				fmt.Fprintln(c.Out, resp.Digest)
 				return nil
 			}
 			done := c.Progress("Waiting until all nodes have a certificate by the new root")
 			defer done()
 			var left []string
 			for end := time.Now().Add(wait); ; {
-				ca, err := c.Control().ShowCA(cmd.Context(), connect.NewRequest(&shoalv1.ShowCARequest{}))
+				ca, err := c.Control().ShowCA(cmd.Context(), &shoalv1.ShowCARequest{})
 				if err != nil {
 					return err
 				}
-				if ca.Msg.Old == nil {
+				if ca.Old == nil {
 					break
 				}
-				if left = ca.Msg.Waiting; time.Now().After(end) {
-					return fmt.Errorf("timed out: not all nodes have a certificate of the new CA %s after %s: %s: the rotation continues, see 'shoal ca show'", resp.Msg.Digest, wait, strings.Join(left, ", "))
+				if left = ca.Waiting; time.Now().After(end) {
+					return fmt.Errorf("timed out: not all nodes have a certificate of the new CA %s after %s: %s: the rotation continues, see 'shoal ca show'", resp.Digest, wait, strings.Join(left, ", "))
 				}
 				select {
 				case <-cmd.Context().Done():
@@ -109,7 +107,7 @@ tokens change too: 'shoal token show' prints the new ones.`,
 				}
 			}
 			done()
-			fmt.Fprintln(c.Out, resp.Msg.Digest)
+			fmt.Fprintln(c.Out, resp.Digest)
 			return nil
 		}}
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "exit immediately instead of waiting for the nodes' new certificates")

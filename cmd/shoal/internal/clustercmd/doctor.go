@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -31,7 +30,7 @@ problem.
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), doctorWait)
 			defer cancel()
-			resp, err := c.Local().Doctor(ctx, connect.NewRequest(&shoalv1.DoctorRequest{}))
+			resp, err := c.Local().Doctor(ctx, &shoalv1.DoctorRequest{})
 			if ctx.Err() == context.DeadlineExceeded && err != nil {
 				return fmt.Errorf("the agent at %s timed out after %s: it hangs or is overloaded. Restart it with 'systemctl restart shoal' (tasks continue); its log is in 'journalctl -u shoal'", c.API().Socket, doctorWait)
 			}
@@ -39,26 +38,26 @@ problem.
 				return err
 			}
 			bad := false
-			for _, ch := range resp.Msg.Checks {
+			for _, ch := range resp.Checks {
 				bad = bad || ch.Status == "error"
 			}
 			if c.Output == "json" {
-				checks, _ := convert.EachOrError(resp.Msg.Checks, func(ch *shoalv1.DoctorResponse_Check) (map[string]string, error) {
+				checks, _ := convert.EachOrError(resp.Checks, func(ch *shoalv1.DoctorResponse_Check) (map[string]string, error) {
 					out := map[string]string{"name": ch.Name, "status": ch.Status, "message": ch.Message, "hint": ch.Hint,
 						"code": ch.GetCause().GetCode()}
-					if i := int(ch.GetFollows()); i > 0 && i <= len(resp.Msg.GetChecks()) {
-						out["follows"] = resp.Msg.GetChecks()[i-1].GetName()
+					if i := int(ch.GetFollows()); i > 0 && i <= len(resp.GetChecks()) {
+						out["follows"] = resp.GetChecks()[i-1].GetName()
 					}
 					return out, nil
 				})
-				objects, _ := convert.EachOrError(resp.Msg.Objects, func(o *shoalv1.DoctorResponse_Object) (map[string]any, error) {
+				objects, _ := convert.EachOrError(resp.Objects, func(o *shoalv1.DoctorResponse_Object) (map[string]any, error) {
 					return map[string]any{"reconciler": o.Reconciler, "object": o.Object, "phase": o.Phase, "op": o.Op, "since": view.Instant(o.SinceMs), "error": o.Error, "tries": o.Tries}, nil
 				})
 				if err := c.JSON(map[string]any{"checks": checks, "objects": objects}); err != nil {
 					return err
 				}
 			} else {
-				printChecks(c.Out, resp.Msg, c.Output == "wide")
+				printChecks(c.Out, resp, c.Output == "wide")
 			}
 			if bad {
 				return &cli.ExitError{Code: 1}

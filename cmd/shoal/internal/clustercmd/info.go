@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/api"
@@ -70,11 +69,10 @@ func infoCmd(c *cli.Env) *cobra.Command {
   shoal info --format '{{.Swarm.LocalNodeState}} {{.Swarm.NodeID}}'      # with Docker's field names`,
 		Args: cli.Exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			resp, err := c.Local().Info(cmd.Context(), connect.NewRequest(&shoalv1.InfoRequest{}))
+			m, err := c.Local().Info(cmd.Context(), &shoalv1.InfoRequest{})
 			if err != nil {
 				return err
 			}
-			m := resp.Msg
 			v := infoJSON{Version: m.Version, Cluster: m.Cluster, NodeID: m.Node.GetId(), Node: m.Node.GetName(), Number: m.Node.GetNumber(),
 				Role: m.Node.GetRole(), Addr: m.Node.GetAddr(), DataPath: m.DataPath, DataPathReason: m.DataPathReason, FastPath: m.FastPath, FastPathReason: m.FastPathReason, DataDir: m.DataDir, ControlGroups: m.Limits, Leader: m.Leader, Locked: m.Locked, Problems: m.Problems,
 				CertificateRole: m.CertificateRole, CertificateFromMs: m.CertificateFromMs, CertificateEndMs: m.CertificateEndMs, CA: m.Ca, Roots: m.Roots,
@@ -166,26 +164,26 @@ func dockerInfo(ctx context.Context, c *cli.Env, m *shoalv1.InfoResponse, format
 		swarm["Nodes"], swarm["Managers"], swarm["RemoteManagers"] = len(nodes), len(managers), managers
 	}
 	if all || strings.Contains(format, ".Containers") {
-		resp, err := c.Node().Tasks(ctx, connect.NewRequest(&shoalv1.TasksRequest{}))
+		resp, err := c.Node().Tasks(ctx, &shoalv1.TasksRequest{})
 		if err != nil {
 			return nil, err
 		}
 		running := 0
-		for _, t := range resp.Msg.Tasks {
+		for _, t := range resp.Tasks {
 			if t.Status.GetState() == spec.TaskRunning.String() {
 				running++
 			}
 		}
-		out["Containers"], out["ContainersRunning"], out["ContainersPaused"], out["ContainersStopped"] = len(resp.Msg.Tasks), running, 0, len(resp.Msg.Tasks)-running
+		out["Containers"], out["ContainersRunning"], out["ContainersPaused"], out["ContainersStopped"] = len(resp.Tasks), running, 0, len(resp.Tasks)-running
 	}
 	if all || strings.Contains(format, ".Images") {
 		out["Images"] = 0
 		if m.ContainersOk {
-			resp, err := c.Node().ImageList(ctx, connect.NewRequest(&shoalv1.ImageListRequest{}))
+			resp, err := c.Node().ImageList(ctx, &shoalv1.ImageListRequest{})
 			if err != nil {
 				return nil, err
 			}
-			out["Images"] = len(resp.Msg.Images)
+			out["Images"] = len(resp.Images)
 		}
 	}
 	return out, nil

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -43,21 +42,21 @@ had may be missing. The old Raft log is kept in raft.lost in the data directory.
 					}
 				}
 			}
-			resp, err := c.Local().Init(cmd.Context(), connect.NewRequest(req))
+			resp, err := c.Local().Init(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
-			n := resp.Msg.Node
+			n := resp.Node
 			if req.ForceNewCluster {
-				PrintRecovered(c, resp.Msg)
+				PrintRecovered(c, resp)
 				return nil
 			}
 			fmt.Fprintf(c.Out, "Created cluster %s, with this node (%s) as its manager.\n\nTo add a worker, start its agent and run on it:\n\n    %s\n\nTo add a manager, run 'shoal token show manager' here and follow the instructions.\nA cluster with three managers tolerates the loss of one.\n",
-				resp.Msg.Cluster, n.Name, joinCommand(resp.Msg.WorkerToken, api.OuterAddr(n)))
+				resp.Cluster, n.Name, joinCommand(resp.WorkerToken, api.OuterAddr(n)))
 			if at, err := netip.ParseAddrPort(api.OuterAddr(n)); err == nil && c.Context() == contexts.Default && !ownAddr(at.Addr()) {
 				fmt.Fprintf(c.Err, "warning: no interface of this machine has the address %s: other nodes reach this one only if a NAT forwards it here\n", at.Addr())
 			}
-			if k := resp.Msg.UnlockKey; k != "" {
+			if k := resp.UnlockKey; k != "" {
 				fmt.Fprintf(c.Out, "\nThe managers' state on disk is encrypted. After a restart of its agent, a manager needs this\nkey ('shoal unlock'). Don't store it on the managers' disks:\n\n    %s\n", k)
 			}
 			return nil
@@ -123,20 +122,20 @@ no token. Use it if all nodes have new addresses, or after a restore at a new ad
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Remote = args[0]
 			done := c.Progress("Joining the cluster")
-			resp, err := c.Local().Join(cmd.Context(), connect.NewRequest(req))
+			resp, err := c.Local().Join(cmd.Context(), req)
 			done()
 			if err != nil {
 				return err
 			}
 			if req.Rejoin {
-				fmt.Fprintf(c.Out, "This node (%s) found a manager of cluster %s at %s.\n", resp.Msg.Node.Name, resp.Msg.Cluster, args[0])
+				fmt.Fprintf(c.Out, "This node (%s) found a manager of cluster %s at %s.\n", resp.Node.Name, resp.Cluster, args[0])
 				return nil
 			}
-			fmt.Fprintf(c.Out, "This node (%s) joined cluster %s as a %s.\n", resp.Msg.Node.Name, resp.Msg.Cluster, resp.Msg.Node.Role)
-			for _, text := range resp.Msg.GetWarnings() {
+			fmt.Fprintf(c.Out, "This node (%s) joined cluster %s as a %s.\n", resp.Node.Name, resp.Cluster, resp.Node.Role)
+			for _, text := range resp.GetWarnings() {
 				fmt.Fprintln(c.Err, "warning:", text)
 			}
-			if note := resp.Msg.Node.Message; note != "" {
+			if note := resp.Node.Message; note != "" {
 				fmt.Fprintf(c.Out, "As a manager, %s.\n", note)
 			}
 			return nil
@@ -163,7 +162,7 @@ func leaveCmd(c *cli.Env) *cobra.Command {
 		Args:  cli.Exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			done := c.Progress("Leaving: draining and stopping this node's tasks")
-			_, err := c.Local().Leave(cmd.Context(), connect.NewRequest(req))
+			_, err := c.Local().Leave(cmd.Context(), req)
 			done()
 			if err != nil {
 				return err

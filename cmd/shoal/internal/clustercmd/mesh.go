@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/base/sleep"
@@ -24,23 +22,23 @@ var errMeshStays = errors.New("--mesh=false: the mesh can't be turned off, becau
 
 // enableMesh turns the mesh on, and waits until all nodes are in it.
 func enableMesh(ctx context.Context, c *cli.Env) error {
-	resp, err := c.Control().EnableMesh(ctx, connect.NewRequest(&shoalv1.EnableMeshRequest{}))
+	resp, err := c.Control().EnableMesh(ctx, &shoalv1.EnableMeshRequest{})
 	if err != nil {
 		return err
 	}
 	done := c.Progress("Moving the nodes into the mesh")
 	defer done()
-	outside := resp.Msg.GetOutside()
+	outside := resp.GetOutside()
 	for moved := time.Now(); len(outside) > 0; {
 		if time.Since(moved) > meshStall || !sleep.For(ctx, meshPoll) {
 			return cli.PendingError{Err: notInMesh(outside)}
 		}
 		// The managers move, too, so a call may find no leader.
-		if resp, err := c.Control().EnableMesh(ctx, connect.NewRequest(&shoalv1.EnableMeshRequest{Look: true})); err == nil {
-			if len(resp.Msg.GetOutside()) < len(outside) {
+		if resp, err := c.Control().EnableMesh(ctx, &shoalv1.EnableMeshRequest{Look: true}); err == nil {
+			if len(resp.GetOutside()) < len(outside) {
 				moved = time.Now()
 			}
-			outside = resp.Msg.GetOutside()
+			outside = resp.GetOutside()
 		}
 	}
 	return nil

@@ -3,7 +3,6 @@ package clustercmd
 import (
 	"fmt"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/api"
@@ -42,11 +41,11 @@ func tokenShow(c *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "show worker|manager", Short: "Show the command that joins a node to the cluster", Args: oneRole, ValidArgs: roles,
 		Example: "  shoal token show worker\n  shoal token show -q manager     # only the token",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			resp, err := c.Control().ShowToken(cmd.Context(), connect.NewRequest(&shoalv1.ShowTokenRequest{Role: args[0]}))
+			resp, err := c.Control().ShowToken(cmd.Context(), &shoalv1.ShowTokenRequest{Role: args[0]})
 			if err != nil {
 				return err
 			}
-			return printToken(c, resp.Msg, args[0], quiet)
+			return printToken(c, resp, args[0], quiet)
 		}}
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "only display the token")
 	c.OutputFlag(cmd, "json")
@@ -78,14 +77,14 @@ func tokenRotate(c *cli.Env) *cobra.Command {
 		Long: `Rotate creates a new join token for a role. The old token becomes invalid. Nodes that joined
 with it stay in the cluster.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, err := c.Control().RotateToken(cmd.Context(), connect.NewRequest(&shoalv1.RotateTokenRequest{Role: args[0]})); err != nil {
+			if _, err := c.Control().RotateToken(cmd.Context(), &shoalv1.RotateTokenRequest{Role: args[0]}); err != nil {
 				return err
 			}
-			resp, err := c.Control().ShowToken(cmd.Context(), connect.NewRequest(&shoalv1.ShowTokenRequest{Role: args[0]}))
+			resp, err := c.Control().ShowToken(cmd.Context(), &shoalv1.ShowTokenRequest{Role: args[0]})
 			if err != nil {
 				return err
 			}
-			return printToken(c, resp.Msg, args[0], quiet)
+			return printToken(c, resp, args[0], quiet)
 		}}
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "only display the new token")
 	c.OutputFlag(cmd, "json")

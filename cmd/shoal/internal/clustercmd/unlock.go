@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
@@ -33,7 +32,7 @@ as a manager.`,
 			if err != nil {
 				return fmt.Errorf("read the unlock key: %w", err)
 			}
-			_, err = c.Local().Unlock(cmd.Context(), connect.NewRequest(&shoalv1.UnlockRequest{Key: string(key)}))
+			_, err = c.Local().Unlock(cmd.Context(), &shoalv1.UnlockRequest{Key: string(key)})
 			return err
 		}}
 }
@@ -46,18 +45,18 @@ A manager that is down during a rotation needs the old key for its next start, a
 one afterwards.`,
 		Example: "  shoal unlock-key\n  shoal unlock-key --rotate",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			resp, err := c.Control().UnlockKey(cmd.Context(), connect.NewRequest(&shoalv1.UnlockKeyRequest{Rotate: rotate}))
+			resp, err := c.Control().UnlockKey(cmd.Context(), &shoalv1.UnlockKeyRequest{Rotate: rotate})
 			if err != nil {
 				return err
 			}
-			if resp.Msg.Key == "" {
+			if resp.Key == "" {
 				return errors.New("this cluster has no unlock key: enable autolock with 'shoal cluster update --autolock'")
 			}
 			if quiet {
-				fmt.Fprintln(c.Out, resp.Msg.Key)
+				fmt.Fprintln(c.Out, resp.Key)
 				return nil
 			}
-			fmt.Fprintln(c.Out, unlockKeyText+resp.Msg.Key)
+			fmt.Fprintln(c.Out, unlockKeyText+resp.Key)
 			return nil
 		}}
 	cmd.Flags().BoolVar(&rotate, "rotate", false, "rotate the unlock key")

@@ -7,12 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -71,11 +70,11 @@ last. Each first checks that it reaches all others there. Tasks continue.`,
 				}
 			}
 			if settings {
-				now, err := c.Control().ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
+				now, err := c.Control().ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
 				if err != nil {
 					return err
 				}
-				req := &shoalv1.UpdateClusterRequest{Settings: now.Msg.Settings, Version: now.Msg.Settings.Version}
+				req := &shoalv1.UpdateClusterRequest{Settings: now.Settings, Version: now.Settings.Version}
 				if changed("task-history-limit") {
 					req.Settings.TaskHistory = &history
 				}
@@ -91,7 +90,7 @@ last. Each first checks that it reaches all others there. Tasks continue.`,
 				if changed("container-scope") {
 					req.ContainerScope = scope
 				}
-				if _, err := c.Control().UpdateCluster(ctx, connect.NewRequest(req)); err != nil {
+				if _, err := c.Control().UpdateCluster(ctx, req); err != nil {
 					return err
 				}
 			}
@@ -122,11 +121,11 @@ last. Each first checks that it reaches all others there. Tasks continue.`,
 }
 
 func setAutolock(ctx context.Context, c *cli.Env, on bool) error {
-	resp, err := c.Control().SetAutolock(ctx, connect.NewRequest(&shoalv1.SetAutolockRequest{On: on}))
+	resp, err := c.Control().SetAutolock(ctx, &shoalv1.SetAutolockRequest{On: on})
 	if err != nil {
 		return err
 	}
-	if key := resp.Msg.Key; key != "" { // before the wait, which may fail
+	if key := resp.Key; key != "" { // before the wait, which may fail
 		fmt.Fprintln(c.Out, unlockKeyText+key)
 	}
 	down, err := c.API().AwaitAutolock(ctx)
@@ -144,7 +143,7 @@ func setAutolock(ctx context.Context, c *cli.Env, on bool) error {
 }
 
 func setEncrypt(ctx context.Context, c *cli.Env, on, detach bool, wait time.Duration) error {
-	_, err := c.Control().EncryptCluster(ctx, connect.NewRequest(&shoalv1.EncryptClusterRequest{Cancel: !on}))
+	_, err := c.Control().EncryptCluster(ctx, &shoalv1.EncryptClusterRequest{Cancel: !on})
 	if err != nil || !on || detach {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -50,11 +49,11 @@ func dockerVersion(ctx context.Context, c *cli.Env, v versionJSON, format string
 	}
 	out := docker.Object{"Client": of(v.Version, runtime.GOOS, machine.Describe())}
 	if strings.Contains(format, ".Server") {
-		resp, err := c.Local().Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+		resp, err := c.Local().Info(ctx, &shoalv1.InfoRequest{})
 		if err != nil {
 			return nil, err
 		}
-		out["Server"] = of(resp.Msg.Version, "linux", machineOf(resp.Msg))
+		out["Server"] = of(resp.Version, "linux", machineOf(resp))
 	}
 	return out, nil
 }

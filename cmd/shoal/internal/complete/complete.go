@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -55,9 +55,7 @@ func Blobs(agent func() *client.Client, kind spec.BlobKind) cobra.CompletionFunc
 }
 
 // OfService completes the values of the service that the first argument names.
-func OfService(
-	agent func() *client.Client, values func(context.Context, *shoalv1.Service) []string,
-) cobra.CompletionFunc {
+func OfService(agent func() *client.Client, values func(context.Context, *shoalv1.Service) []string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) == 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp

@@ -9,7 +9,6 @@ import (
 	"os"
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -102,12 +101,12 @@ func addCredential(ctx context.Context, c *cli.Env, named *contexts.Context, tex
 	if err := saved.Save(); err != nil {
 		return err
 	}
-	login, err := saved.Client(c.Err).Control.ShowLogin(ctx, connect.NewRequest(&shoalv1.ShowLoginRequest{}))
+	login, err := saved.Client(c.Err).Control.ShowLogin(ctx, &shoalv1.ShowLoginRequest{})
 	if err != nil {
 		_ = contexts.Remove(saved.Name)
 		return err
 	}
-	sayAdded(c, saved, login.Msg.User)
+	sayAdded(c, saved, login.User)
 	return nil
 }
 
@@ -122,7 +121,7 @@ func addSSH(ctx context.Context, c *cli.Env, saved *contexts.Context, urls []str
 	if err := saved.Save(); err != nil {
 		return err
 	}
-	info, err := saved.Client(c.Err).Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	info, err := saved.Client(c.Err).Local.Info(ctx, &shoalv1.InfoRequest{})
 	if err != nil {
 		_ = contexts.Remove(saved.Name)
 		return err
@@ -130,8 +129,8 @@ func addSSH(ctx context.Context, c *cli.Env, saved *contexts.Context, urls []str
 	if saved, err = contexts.Load(saved.Name); err != nil { // it has the managers now
 		return err
 	}
-	saved.Cluster = info.Msg.Cluster
-	fmt.Fprintf(c.Out, "Added context %s: node %s of cluster %s.\n", saved.Name, info.Msg.GetNode().GetName(),
+	saved.Cluster = info.Cluster
+	fmt.Fprintf(c.Out, "Added context %s: node %s of cluster %s.\n", saved.Name, info.GetNode().GetName(),
 		cmp.Or(saved.Cluster, "(none)"))
 	return saved.Save()
 }

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 func dialStdio(c *cli.Env) *cobra.Command {

@@ -17,8 +17,8 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/peer"
 )
@@ -104,9 +104,9 @@ func (l *link) renew(ctx context.Context, c Context) {
 	csr, _ := peer.Request(id.Key) // the managers refuse an empty one
 	ctx, cancel := context.WithTimeout(ctx, renewWait)
 	defer cancel()
-	managers := shoalv1connect.NewControlClient(l.http, "http://shoal")
-	if resp, err := managers.RenewLogin(ctx, connect.NewRequest(&shoalv1.RenewLoginRequest{Csr: csr, OuterAddrs: c.outerAddrs()})); err == nil {
-		l.update(func(c *Context) { c.take(resp.Msg) })
+	managers := rpc.NewControlClient(l.http, "http://shoal")
+	if resp, err := managers.RenewLogin(ctx, &shoalv1.RenewLoginRequest{Csr: csr, OuterAddrs: c.outerAddrs()}); err == nil {
+		l.update(func(c *Context) { c.take(resp) })
 	}
 }
 
@@ -161,14 +161,14 @@ func (c *Context) Accept(ctx context.Context, i peer.Invitation, warn io.Writer)
 	}
 	var failures []string
 	for _, addr := range c.Endpoints() {
-		var login *connect.Response[shoalv1.Login]
+		var login *shoalv1.Login
 		bounded, cancel := context.WithTimeout(ctx, acceptWait)
-		managers := shoalv1connect.NewControlClient(peer.Joiner(addr, i.Digest), "http://shoal")
-		login, err = managers.AcceptInvitation(bounded, connect.NewRequest(req))
+		managers := rpc.NewControlClient(peer.Joiner(addr, i.Digest), "http://shoal")
+		login, err = managers.AcceptInvitation(bounded, req)
 		if cancel(); err == nil {
-			c.take(login.Msg)
+			c.take(login)
 			c.Last = addr
-			return login.Msg.User, c.Save()
+			return login.User, c.Save()
 		}
 		if code := connect.CodeOf(err); code == connect.CodePermissionDenied || code == connect.CodeResourceExhausted {
 			break

@@ -13,8 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/peer"
@@ -62,14 +60,14 @@ func (c *Context) ForDocker(ctx context.Context, warn io.Writer) error {
 	}
 	csr, _ := peer.Request(id.Key) // the managers refuse an empty one
 	req := &shoalv1.RenewLoginRequest{Csr: csr, OuterAddrs: c.outerAddrs()}
-	resp, err := c.Client(warn).Control.RenewLogin(ctx, connect.NewRequest(req))
+	resp, err := c.Client(warn).Control.RenewLogin(ctx, req)
 	if err != nil {
 		return err
 	}
 	if saved, err := Load(c.Name); err == nil {
 		c.Last = saved.Last // the call has found a manager that answers
 	}
-	c.take(resp.Msg)
+	c.take(resp)
 	for end := time.Now().Add(followerWait); ; {
 		wrong, ok := errors.AsType[x509.HostnameError](c.dialAsDocker(ctx, warn))
 		if !ok {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // Services waits for one service after the other, unless detach is set.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/spec"
@@ -27,9 +27,7 @@ func Routes(ctx context.Context, c *cli.Env, req *shoalv1.ListRoutesRequest) {
 	awaitRoutes(ctx, c, req, certificateWait)
 }
 
-func awaitRoutes(
-	ctx context.Context, c *cli.Env, req *shoalv1.ListRoutesRequest, most time.Duration,
-) []*shoalv1.RouteInfo {
+func awaitRoutes(ctx context.Context, c *cli.Env, req *shoalv1.ListRoutesRequest, most time.Duration) []*shoalv1.RouteInfo {
 	resp, err := c.API().AwaitRoutes(ctx, req, most)
 	if err != nil {
 		fmt.Fprintf(c.Err, "warning: can't check the certificates of routes: %s\n", client.Message(err))

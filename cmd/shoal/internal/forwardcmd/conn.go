@@ -11,9 +11,9 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/peer"
 )
 
 const (
@@ -47,7 +47,7 @@ func (t *target) serve(ctx context.Context, ln net.Listener, port uint16) {
 
 // remote is a connection to a task.
 type remote struct {
-	*connect.BidiStreamForClient[shoalv1.ForwardRequest, shoalv1.ForwardResponse]
+	rpc.BidiStreamForClient[shoalv1.ForwardRequest, shoalv1.ForwardResponse]
 	cancel context.CancelFunc
 }
 
@@ -59,8 +59,7 @@ func (r remote) close() {
 // open returns when a task has accepted the connection.
 func (t *target) open(ctx context.Context, task *shoalv1.Task, first *shoalv1.ForwardRequest) (remote, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	r := remote{t.c.Node().Forward(ctx), cancel}
-	r.RequestHeader().Set(peer.NodeHeader, task.Node)
+	r := remote{t.c.Node().Forward(rpc.OnNode(ctx, task.Node)), cancel}
 	defer time.AfterFunc(openWait, cancel).Stop()
 	first.Task = task.Id
 	_ = r.Send(first) // Receive tells why

@@ -9,10 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/localfile"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 func imageLoad(c *cli.Env) *cobra.Command {
@@ -46,10 +45,7 @@ func imageLoad(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			stream := c.Node().ImageLoad(cmd.Context())
-			if id != "" {
-				stream.RequestHeader().Set(peer.NodeHeader, id)
-			}
+			stream := c.Node().ImageLoad(rpc.OnNode(cmd.Context(), id))
 			buf := make([]byte, 256<<10)
 			msg := &shoalv1.ImageLoadRequest{Name: name}
 			for {
@@ -102,7 +98,7 @@ func imageSave(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			stream, err := c.Node().ImageSave(cmd.Context(), client.ForNode(&shoalv1.ImageSaveRequest{Images: args}, id))
+			stream, err := c.Node().ImageSave(rpc.OnNode(cmd.Context(), id), &shoalv1.ImageSaveRequest{Images: args})
 			if err != nil {
 				return err
 			}

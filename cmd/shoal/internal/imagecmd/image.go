@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/platformflag"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -51,7 +51,7 @@ func imagePull(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			stream, err := c.Node().ImagePull(cmd.Context(), client.ForNode(&shoalv1.ImagePullRequest{Image: args[0], Auth: auth}, id))
+			stream, err := c.Node().ImagePull(rpc.OnNode(cmd.Context(), id), &shoalv1.ImagePullRequest{Image: args[0], Auth: auth})
 			if err != nil {
 				return err
 			}
@@ -104,15 +104,15 @@ only with --force and its ID.`,
 			var errs []error
 			for _, a := range args {
 				req := &shoalv1.ImageRemoveRequest{Image: a, Force: force, UntagNeeded: true}
-				resp, err := c.Node().ImageRemove(cmd.Context(), client.ForNode(req, id))
+				resp, err := c.Node().ImageRemove(rpc.OnNode(cmd.Context(), id), req)
 				if err != nil {
 					errs = append(errs, err)
 					continue
 				}
-				for _, r := range resp.Msg.Removed {
+				for _, r := range resp.Removed {
 					fmt.Fprintln(c.Out, "Untagged: "+r)
 				}
-				printNotes(c, resp.Msg)
+				printNotes(c, resp)
 			}
 			return errors.Join(errs...)
 		}}
@@ -149,15 +149,15 @@ func imagePrune(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			resp, err := c.Node().ImagePrune(cmd.Context(), client.ForNode(&shoalv1.ImagePruneRequest{All: all, UnusedMs: unused.Milliseconds()}, id))
+			resp, err := c.Node().ImagePrune(rpc.OnNode(cmd.Context(), id), &shoalv1.ImagePruneRequest{All: all, UnusedMs: unused.Milliseconds()})
 			if err != nil {
 				return err
 			}
-			for _, r := range resp.Msg.Removed {
+			for _, r := range resp.Removed {
 				fmt.Fprintln(c.Out, "Removed: "+r)
 			}
-			printNotes(c, resp.Msg)
-			fmt.Fprintf(c.Out, "Total reclaimed space: %s\n", bytesText(resp.Msg.Bytes))
+			printNotes(c, resp)
+			fmt.Fprintf(c.Out, "Total reclaimed space: %s\n", bytesText(resp.Bytes))
 			return nil
 		}}
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "remove all unused images, not just untagged ones")

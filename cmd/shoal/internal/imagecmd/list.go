@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // imageRow is an image for templates and JSON, in Docker's words.
@@ -61,12 +61,12 @@ func imageLs(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			resp, err := c.Node().ImageList(cmd.Context(), client.ForNode(&shoalv1.ImageListRequest{}, id))
+			resp, err := c.Node().ImageList(rpc.OnNode(cmd.Context(), id), &shoalv1.ImageListRequest{})
 			if err != nil {
 				return err
 			}
 			var rows []imageRow
-			for _, i := range resp.Msg.Images {
+			for _, i := range resp.Images {
 				r := toImageRow(i)
 				if len(args) == 1 && args[0] != r.Repository && args[0] != r.Repository+":"+r.Tag {
 					continue
@@ -120,11 +120,11 @@ func imageInspect(c *cli.Env) *cobra.Command {
 			}
 			var out []any
 			for _, a := range args {
-				resp, err := c.Node().ImageInspect(cmd.Context(), client.ForNode(&shoalv1.ImageInspectRequest{Image: a}, id))
+				resp, err := c.Node().ImageInspect(rpc.OnNode(cmd.Context(), id), &shoalv1.ImageInspectRequest{Image: a})
 				if err != nil {
 					return err
 				}
-				v, err := imageInspection(resp.Msg)
+				v, err := imageInspection(resp)
 				if err != nil {
 					return err
 				}

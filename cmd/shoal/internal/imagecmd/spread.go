@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/spec"
@@ -23,11 +21,11 @@ type spread struct {
 
 // spreadTo finds the nodes besides this one that can run what it runs.
 func spreadTo(ctx context.Context, c *cli.Env) (*spread, error) {
-	info, err := c.Local().Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	info, err := c.Local().Info(ctx, &shoalv1.InfoRequest{})
 	if err != nil {
 		return nil, err
 	}
-	me := info.Msg.Node
+	me := info.Node
 	if me.GetId() == "" {
 		return nil, errors.New("--all-nodes: this node is in no cluster: run 'shoal init' or 'shoal join'")
 	}

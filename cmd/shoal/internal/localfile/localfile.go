@@ -9,14 +9,14 @@ import (
 	"os"
 	"path/filepath"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // Download writes the data of a stream's messages to out, and closes the stream.
-func Download[T any](stream *connect.ServerStreamForClient[T], out io.Writer, data func(*T) []byte) error {
+func Download[T any](stream rpc.ServerStreamForClient[T], out io.Writer, data func(*T) []byte) error {
 	defer stream.Close()
 	for stream.Receive() {
 		if _, err := out.Write(data(stream.Msg())); err != nil {

@@ -18,9 +18,9 @@ import (
 	"github.com/spf13/pflag"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/moment"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // New returns the command 'logs'.

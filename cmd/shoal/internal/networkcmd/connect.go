@@ -3,12 +3,11 @@ package networkcmd
 import (
 	"errors"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 func netConnect(c *cli.Env) *cobra.Command {
@@ -23,14 +22,14 @@ restarted, and connections over their other networks continue.`,
 				return err
 			}
 			req.Network, req.Target = nets[0].Id, args[1]
-			resp, err := c.Control().ConnectNetwork(cmd.Context(), connect.NewRequest(req))
+			resp, err := c.Control().ConnectNetwork(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
-			c.Found("task", args[1], resp.Msg.Task.GetId(), resp.Msg.Task.GetName())
-			c.FoundService(args[1], resp.Msg.Service)
+			c.Found("task", args[1], resp.Task.GetId(), resp.Task.GetName())
+			c.FoundService(args[1], resp.Service)
 			defer c.Progress("Waiting for the nodes")()
-			return unconfirmed(c.API().AwaitConnected(cmd.Context(), nets[0].Id, resp.Msg))
+			return unconfirmed(c.API().AwaitConnected(cmd.Context(), nets[0].Id, resp))
 		}}
 	cmd.Flags().StringSliceVar(&req.Aliases, "alias", nil, "add a network-scoped alias (repeatable)")
 	cmd.Flags().StringSliceVar(&req.Addrs, "ip", nil, "address of the task on the network, or virtual IP of the service (default: a free one)")
@@ -46,14 +45,14 @@ func netDisconnect(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			resp, err := c.Control().DisconnectNetwork(cmd.Context(), connect.NewRequest(&shoalv1.DisconnectNetworkRequest{Network: nets[0].Id, Target: args[1]}))
+			resp, err := c.Control().DisconnectNetwork(cmd.Context(), &shoalv1.DisconnectNetworkRequest{Network: nets[0].Id, Target: args[1]})
 			if err != nil {
 				return err
 			}
-			c.Found("task", args[1], resp.Msg.Task.GetId(), resp.Msg.Task.GetName())
-			c.FoundService(args[1], resp.Msg.Service)
+			c.Found("task", args[1], resp.Task.GetId(), resp.Task.GetName())
+			c.FoundService(args[1], resp.Service)
 			defer c.Progress("Waiting for the nodes")()
-			return unconfirmed(c.API().AwaitDisconnected(cmd.Context(), nets[0].Id, resp.Msg))
+			return unconfirmed(c.API().AwaitDisconnected(cmd.Context(), nets[0].Id, resp))
 		}}
 	cmd.Flags().BoolP("force", "f", false, "accepted for compatibility with Docker")
 	_ = cmd.Flags().MarkHidden("force")

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -23,11 +22,7 @@ when all nodes have new ones, or after an hour if a node is down. Keys are also 
 		Example: "  shoal net rotate-keys\n  shoal net rotate-keys --show",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ask := func(look bool) (*shoalv1.RotateEncryptionResponse, error) {
-				resp, err := c.Control().RotateEncryption(cmd.Context(), connect.NewRequest(&shoalv1.RotateEncryptionRequest{Look: look}))
-				if err != nil {
-					return nil, err
-				}
-				return resp.Msg, nil
+				return c.Control().RotateEncryption(cmd.Context(), &shoalv1.RotateEncryptionRequest{Look: look})
 			}
 			now, err := ask(show)
 			if err != nil {

@@ -53,7 +53,7 @@ func netPrune(c *cli.Env) *cobra.Command {
 				if users {
 					continue
 				}
-				_, err = c.Control().RemoveNetwork(cmd.Context(), connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: n.Id}))
+				_, err = c.Control().RemoveNetwork(cmd.Context(), &shoalv1.RemoveNetworkRequest{Ref: n.Id})
 				switch connect.CodeOf(err) {
 				case connect.CodeFailedPrecondition, connect.CodeNotFound:
 					continue // someone else was quicker
@@ -85,7 +85,7 @@ func netRm(c *cli.Env) *cobra.Command {
 					}
 					return err
 				}
-				_, err = c.Control().RemoveNetwork(cmd.Context(), connect.NewRequest(&shoalv1.RemoveNetworkRequest{Ref: nets[0].Id}))
+				_, err = c.Control().RemoveNetwork(cmd.Context(), &shoalv1.RemoveNetworkRequest{Ref: nets[0].Id})
 				return err
 			})
 		}}

@@ -7,8 +7,9 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -38,9 +39,9 @@ func awaitClients(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo) {
 	ctx, cancel := context.WithTimeout(ctx, clientsWait)
 	defer cancel()
 	for left := uint32(0); n.GetStatus() == spec.NodeReady; {
-		resp, err := c.Node().RouteStats(ctx, client.ForNode(&shoalv1.RouteStatsRequest{Service: "none"}, n.GetId()))
+		resp, err := c.Node().RouteStats(rpc.OnNode(ctx, n.GetId()), &shoalv1.RouteStatsRequest{Service: "none"})
 		if err == nil {
-			left = resp.Msg.GetLeaving()
+			left = resp.GetLeaving()
 		}
 		if left == 0 {
 			return // also if the node can't tell

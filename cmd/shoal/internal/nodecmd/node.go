@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -86,7 +85,7 @@ On a node that still works, run 'shoal leave' instead.`,
 				if err != nil {
 					return err
 				}
-				if _, err := c.Control().RemoveNode(cmd.Context(), connect.NewRequest(&shoalv1.RemoveNodeRequest{Ref: nodes[0].Id, Force: force})); err != nil {
+				if _, err := c.Control().RemoveNode(cmd.Context(), &shoalv1.RemoveNodeRequest{Ref: nodes[0].Id, Force: force}); err != nil {
 					return err
 				}
 				if warning != "" {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -60,30 +59,30 @@ many others of its service are down (--update-parallelism).`,
 					return err
 				}
 			}
-			resp, err := c.Control().UpdateNode(cmd.Context(), connect.NewRequest(req))
+			resp, err := c.Control().UpdateNode(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
-			c.Found("node", args[0], resp.Msg.Node.GetId(), resp.Msg.Node.GetName())
+			c.Found("node", args[0], resp.Node.GetId(), resp.Node.GetName())
 			if role == spec.RoleManager {
-				if err := awaitVoter(cmd.Context(), c, resp.Msg.Node, voterWait); err != nil {
+				if err := awaitVoter(cmd.Context(), c, resp.Node, voterWait); err != nil {
 					return err
 				}
 			}
 			if d != nil {
-				warnOfImages(cmd.Context(), c, resp.Msg.GetNode().GetId())
+				warnOfImages(cmd.Context(), c, resp.GetNode().GetId())
 				if err := followDrain(cmd.Context(), c, d, detach, quiet); err != nil {
 					return err
 				}
 			}
 			if availability == spec.AvailabilityDrain && !detach {
-				if err := awaitAddresses(cmd.Context(), c, resp.Msg.GetNode().GetName()); err != nil {
+				if err := awaitAddresses(cmd.Context(), c, resp.GetNode().GetName()); err != nil {
 					return cli.PendingError{Err: err}
 				}
-				awaitClients(cmd.Context(), c, resp.Msg.GetNode())
+				awaitClients(cmd.Context(), c, resp.GetNode())
 			}
 			converge.WarnOfDoors(cmd.Context(), c)
-			fmt.Fprintln(c.Out, resp.Msg.Node.Name)
+			fmt.Fprintln(c.Out, resp.Node.Name)
 			return nil
 		}}
 	f := cmd.Flags()
@@ -160,17 +159,17 @@ func nodeRole(c *cli.Env, verb, role string) *cobra.Command {
 		ValidArgsFunction: c.Complete(c.NodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, a := range args {
-				resp, err := c.Control().UpdateNode(cmd.Context(), connect.NewRequest(&shoalv1.UpdateNodeRequest{Ref: a, Role: &role}))
+				resp, err := c.Control().UpdateNode(cmd.Context(), &shoalv1.UpdateNodeRequest{Ref: a, Role: &role})
 				if err != nil {
 					return err
 				}
-				c.Found("node", a, resp.Msg.Node.GetId(), resp.Msg.Node.GetName())
+				c.Found("node", a, resp.Node.GetId(), resp.Node.GetName())
 				if role == spec.RoleManager {
-					if err := awaitVoter(cmd.Context(), c, resp.Msg.Node, voterWait); err != nil {
+					if err := awaitVoter(cmd.Context(), c, resp.Node, voterWait); err != nil {
 						return err
 					}
 				}
-				fmt.Fprintln(c.Out, resp.Msg.Node.Name)
+				fmt.Fprintln(c.Out, resp.Node.Name)
 			}
 			return nil
 		}}

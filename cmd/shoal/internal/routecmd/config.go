@@ -9,15 +9,14 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -62,7 +61,7 @@ previous one; they stay in use until then. Ordering from a CA accepts its terms 
 			if err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			if _, err := c.Control().UpdateProxy(cmd.Context(), connect.NewRequest(req)); err != nil {
+			if _, err := c.Control().UpdateProxy(cmd.Context(), req); err != nil {
 				return err
 			}
 			converge.Routes(cmd.Context(), c, &shoalv1.ListRoutesRequest{})
@@ -90,11 +89,7 @@ previous one; they stay in use until then. Ordering from a CA accepts its terms 
 }
 
 func settings(ctx context.Context, c *cli.Env) (*shoalv1.ShowProxyResponse, error) {
-	resp, err := c.Control().ShowProxy(ctx, connect.NewRequest(&shoalv1.ShowProxyRequest{}))
-	if err != nil {
-		return nil, err
-	}
-	return resp.Msg, nil
+	return c.Control().ShowProxy(ctx, &shoalv1.ShowProxyRequest{})
 }
 
 func (f *configFlags) given() (given bool) {

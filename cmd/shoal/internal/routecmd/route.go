@@ -7,12 +7,11 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -60,7 +59,7 @@ func renewHost(ctx context.Context, c *cli.Env, arg string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.Control().RenewRoute(ctx, connect.NewRequest(&shoalv1.RenewRouteRequest{Host: r.Host})); err != nil {
+	if _, err := c.Control().RenewRoute(ctx, &shoalv1.RenewRouteRequest{Host: r.Host}); err != nil {
 		return err
 	}
 	resp, err := c.API().AwaitRoutes(ctx, &shoalv1.ListRoutesRequest{Host: r.Host}, renewWait)
@@ -82,11 +81,11 @@ func authority(c *cli.Env) *cobra.Command {
 those with issuer=cluster. This CA has nothing to do with that of the nodes ('shoal ca').`,
 		Example: "  shoal route ca > routes-ca.pem\n  curl --cacert routes-ca.pem https://shop.internal/",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			resp, err := c.Control().ShowRouteCA(cmd.Context(), connect.NewRequest(&shoalv1.ShowRouteCARequest{}))
+			resp, err := c.Control().ShowRouteCA(cmd.Context(), &shoalv1.ShowRouteCARequest{})
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprint(c.Out, resp.Msg.Certificate)
+			_, err = fmt.Fprint(c.Out, resp.Certificate)
 			return err
 		},
 	}

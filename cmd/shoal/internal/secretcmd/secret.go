@@ -8,16 +8,15 @@ import (
 	"maps"
 	"os"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/complete"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -45,7 +44,7 @@ func blobCmd(c *cli.Env, k spec.BlobKind, short string) *cobra.Command {
 
 // Find returns the named secrets or configs, or all of them, with the data of configs.
 func Find(c *cli.Env, cmd *cobra.Command, k spec.BlobKind, refs ...string) ([]*shoalv1.Blob, error) {
-	found, err := listBlobs(c, cmd, connect.NewRequest(&shoalv1.ListBlobsRequest{Kind: string(k), Refs: refs}))
+	found, err := listBlobs(c, cmd, &shoalv1.ListBlobsRequest{Kind: string(k), Refs: refs})
 	cli.FoundEach(c, string(k), refs, found)
 	return found, err
 }
@@ -56,12 +55,12 @@ func blobNames(c *cli.Env, cmd *cobra.Command, k spec.BlobKind) ([]*shoalv1.Blob
 	return c.API().Blobs(cmd.Context(), k)
 }
 
-func listBlobs(c *cli.Env, cmd *cobra.Command, req *connect.Request[shoalv1.ListBlobsRequest]) ([]*shoalv1.Blob, error) {
+func listBlobs(c *cli.Env, cmd *cobra.Command, req *shoalv1.ListBlobsRequest) ([]*shoalv1.Blob, error) {
 	resp, err := c.Control().ListBlobs(cmd.Context(), req)
 	if err != nil {
 		return nil, err
 	}
-	return resp.Msg.Blobs, nil
+	return resp.Blobs, nil
 }
 
 func blobCreate(c *cli.Env, k spec.BlobKind) *cobra.Command {
@@ -86,11 +85,11 @@ kept. To change the content later, use 'shoal %s update'.`, k, k),
 			if err := readBlob(c, b, args[1]); err != nil {
 				return err
 			}
-			resp, err := c.Control().CreateBlob(cmd.Context(), connect.NewRequest(&shoalv1.CreateBlobRequest{Blob: b}))
+			resp, err := c.Control().CreateBlob(cmd.Context(), &shoalv1.CreateBlobRequest{Blob: b})
 			if err != nil {
 				return err
 			}
-			fmt.Fprintln(c.Out, resp.Msg.Blob.Id)
+			fmt.Fprintln(c.Out, resp.Blob.Id)
 			return nil
 		}}
 	cmd.Flags().StringArrayVarP(&labelArgs, "label", "l", nil, "set a label, KEY=VALUE (repeatable)")
@@ -157,7 +156,7 @@ rollback'. A change of labels replaces no task.`, k),
 				b := &shoalv1.Blob{Kind: string(k), Name: bs[0].Name, Labels: now, Templating: bs[0].Templating}
 				return replaceBlob(cmd.Context(), c, b, args[1], detach, quiet)
 			}
-			if _, err := c.Control().UpdateBlob(cmd.Context(), connect.NewRequest(&shoalv1.UpdateBlobRequest{Kind: string(k), Ref: bs[0].Id, Labels: now})); err != nil {
+			if _, err := c.Control().UpdateBlob(cmd.Context(), &shoalv1.UpdateBlobRequest{Kind: string(k), Ref: bs[0].Id, Labels: now}); err != nil {
 				return err
 			}
 			fmt.Fprintln(c.Out, bs[0].Name)
@@ -207,7 +206,7 @@ func blobRm(c *cli.Env, k spec.BlobKind) *cobra.Command {
 			for _, a := range args {
 				bs, err := Find(c, cmd, k, a)
 				if err == nil {
-					_, err = c.Control().RemoveBlob(cmd.Context(), connect.NewRequest(&shoalv1.RemoveBlobRequest{Kind: string(k), Ref: bs[0].Id}))
+					_, err = c.Control().RemoveBlob(cmd.Context(), &shoalv1.RemoveBlobRequest{Kind: string(k), Ref: bs[0].Id})
 				}
 				if err != nil {
 					errs = append(errs, err)

@@ -7,10 +7,10 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/taskcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 func svcPs(c *cli.Env) *cobra.Command {

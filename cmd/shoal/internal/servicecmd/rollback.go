@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -28,17 +27,17 @@ it stops the canary's replicas instead, and leaves the old replicas as they are.
 }
 
 func revert(ctx context.Context, c *cli.Env, ref string, detach, quiet bool) error {
-	resp, err := c.Control().UpdateService(ctx, connect.NewRequest(&shoalv1.UpdateServiceRequest{Ref: ref, Rollback: true}))
+	resp, err := c.Control().UpdateService(ctx, &shoalv1.UpdateServiceRequest{Ref: ref, Rollback: true})
 	if err != nil {
 		return err
 	}
-	c.FoundService(ref, resp.Msg.Service)
-	fmt.Fprintln(c.Out, resp.Msg.Service.GetSpec().GetName())
-	converge.WarnOfChange(c, resp.Msg.GetService())
+	c.FoundService(ref, resp.Service)
+	fmt.Fprintln(c.Out, resp.Service.GetSpec().GetName())
+	converge.WarnOfChange(c, resp.GetService())
 	if detach {
 		return nil
 	}
-	return converge.Service(ctx, c, resp.Msg.Service, quiet)
+	return converge.Service(ctx, c, resp.Service, quiet)
 }
 
 func svcRebalance(c *cli.Env) *cobra.Command {
@@ -53,13 +52,13 @@ the service's update policy.`,
 			ctx := cmd.Context()
 			var begun []*shoalv1.Service
 			for _, ref := range args {
-				resp, err := c.Control().UpdateService(ctx, connect.NewRequest(&shoalv1.UpdateServiceRequest{Ref: ref, Rebalance: true}))
+				resp, err := c.Control().UpdateService(ctx, &shoalv1.UpdateServiceRequest{Ref: ref, Rebalance: true})
 				if err != nil {
 					return err
 				}
-				c.FoundService(ref, resp.Msg.Service)
-				fmt.Fprintln(c.Out, resp.Msg.Service.GetSpec().GetName())
-				begun = append(begun, resp.Msg.Service)
+				c.FoundService(ref, resp.Service)
+				fmt.Fprintln(c.Out, resp.Service.GetSpec().GetName())
+				begun = append(begun, resp.Service)
 			}
 			return converge.Services(ctx, c, begun, detach, quiet)
 		}}

@@ -2,7 +2,7 @@ package serviceflags
 
 import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // allowSettings are about who may connect to whom.

@@ -7,8 +7,8 @@ import (
 
 	shellquote "github.com/kballard/go-shellquote"
 
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -1,7 +1,7 @@
 package serviceflags
 
 import (
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // dnsSettings are about the names that a task has and resolves.

@@ -11,16 +11,15 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
 	"github.com/docker/cli/cli/config"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/serviceflags"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -82,17 +81,15 @@ func TestMain(m *testing.M) {
 }
 
 // linkTargets answers as managers that have every service, on the network app.
-type linkTargets struct{ shoalv1connect.ControlClient }
+type linkTargets struct{ rpc.ControlClient }
 
-func (linkTargets) ListNetworks(context.Context, *connect.Request[shoalv1.ListNetworksRequest],
-) (*connect.Response[shoalv1.ListNetworksResponse], error) {
-	return connect.NewResponse(&shoalv1.ListNetworksResponse{Networks: []*shoalv1.Network{{Id: "app"}}}), nil
+func (linkTargets) ListNetworks(context.Context, *shoalv1.ListNetworksRequest) (*shoalv1.ListNetworksResponse, error) {
+	return &shoalv1.ListNetworksResponse{Networks: []*shoalv1.Network{{Id: "app"}}}, nil
 }
 
-func (linkTargets) ListServices(_ context.Context, req *connect.Request[shoalv1.ListServicesRequest],
-) (*connect.Response[shoalv1.ListServicesResponse], error) {
-	s := &shoalv1.ServiceSpec{Name: req.Msg.Refs[0], Networks: []*shoalv1.NetworkAttachment{{Network: "app"}}}
-	return connect.NewResponse(&shoalv1.ListServicesResponse{Services: []*shoalv1.Service{{Spec: s}}}), nil
+func (linkTargets) ListServices(_ context.Context, req *shoalv1.ListServicesRequest) (*shoalv1.ListServicesResponse, error) {
+	s := &shoalv1.ServiceSpec{Name: req.Refs[0], Networks: []*shoalv1.NetworkAttachment{{Network: "app"}}}
+	return &shoalv1.ListServicesResponse{Services: []*shoalv1.Service{{Spec: s}}}, nil
 }
 
 func declared(command serviceflags.Command) (*cobra.Command, *serviceflags.Flags) {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -128,7 +128,7 @@ func (f *Flags) PinImage(ctx context.Context, s *shoalv1.ServiceSpec, args []str
 // stays as it is, and pin prints a warning with the hint. of is the service that is updated, or nil.
 func (f *Flags) pin(ctx context.Context, of *shoalv1.Service, c *shoalv1.Container, hint string) error {
 	req := &shoalv1.ImageResolveRequest{Image: c.Image, Auth: c.RegistryAuth}
-	resp, err := f.agent().Node.ImageResolve(ctx, connect.NewRequest(req))
+	resp, err := f.agent().Node.ImageResolve(ctx, req)
 	var answered *connect.Error
 	switch {
 	case errors.As(err, &answered):
@@ -136,13 +136,13 @@ func (f *Flags) pin(ctx context.Context, of *shoalv1.Service, c *shoalv1.Contain
 			"so nodes may run different versions of the image\n", client.Message(err), hint)
 	case err != nil:
 		return err // no agent answers
-	case f.agent().KeepsImage(ctx, of, resp.Msg):
+	case f.agent().KeepsImage(ctx, of, resp):
 		c.Image = of.Spec.Task.Container.Image
 		fmt.Fprintf(f.cmd.ErrOrStderr(), "warning: %s: service %s keeps the image that it has\n",
-			resp.Msg.RegistryError, of.Spec.Name)
+			resp.RegistryError, of.Spec.Name)
 	default:
-		c.Image = resp.Msg.Ref
-		if warning := imagecheck.StandIn(resp.Msg); warning != "" {
+		c.Image = resp.Ref
+		if warning := imagecheck.StandIn(resp); warning != "" {
 			fmt.Fprintln(f.cmd.ErrOrStderr(), "warning: "+warning)
 		}
 	}

@@ -3,7 +3,7 @@ package serviceflags
 import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // routeSettings are about HTTP and HTTPS by host name.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/complete"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // A setting is an entry of a topic: a value, a list or a rule.

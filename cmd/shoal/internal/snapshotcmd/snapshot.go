@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/api"
@@ -58,22 +57,22 @@ It doesn't include volumes.`,
 			if err := localfile.NotInPlaceOf(path); err != nil {
 				return err
 			}
-			resp, err := c.Control().SaveSnapshot(cmd.Context(), connect.NewRequest(&shoalv1.SaveSnapshotRequest{}))
+			resp, err := c.Control().SaveSnapshot(cmd.Context(), &shoalv1.SaveSnapshotRequest{})
 			if err != nil {
 				return err
 			}
 			if path == "-" {
-				_, err := c.Out.Write(resp.Msg.Snapshot)
+				_, err := c.Out.Write(resp.Snapshot)
 				return err
 			}
-			info, _, err := control.ReadSnapshot(resp.Msg.Snapshot)
+			info, _, err := control.ReadSnapshot(resp.Snapshot)
 			if err != nil {
 				return fmt.Errorf("the managers' answer: %w", err)
 			}
-			if err := durable.WriteFile(path, resp.Msg.Snapshot); err != nil {
+			if err := durable.WriteFile(path, resp.Snapshot); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.Out, "Saved cluster %s to %s (Raft log index %d, %d bytes).\nThe file contains the cluster's keys: anybody who can read it can control the cluster.\n", info.Cluster, path, info.Index, len(resp.Msg.Snapshot))
+			fmt.Fprintf(c.Out, "Saved cluster %s to %s (Raft log index %d, %d bytes).\nThe file contains the cluster's keys: anybody who can read it can control the cluster.\n", info.Cluster, path, info.Index, len(resp.Snapshot))
 			return nil
 		}}
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "overwrite the file if it exists")
@@ -128,14 +127,14 @@ manager. Otherwise run 'shoal join --rejoin' on them, which keeps their tasks.`,
 			if _, _, err := control.ReadSnapshot(req.Snapshot); err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
-			resp, err := c.Local().RestoreSnapshot(cmd.Context(), connect.NewRequest(req))
+			resp, err := c.Local().RestoreSnapshot(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
-			clustercmd.PrintRecovered(c, resp.Msg)
+			clustercmd.PrintRecovered(c, resp)
 			fmt.Fprintf(c.Out, "If no earlier manager had this address, run this on the other nodes:\n\n    shoal join --rejoin %s\n",
-				api.OuterAddr(resp.Msg.GetNode()))
-			if k := resp.Msg.UnlockKey; k != "" {
+				api.OuterAddr(resp.GetNode()))
+			if k := resp.UnlockKey; k != "" {
 				fmt.Fprintf(c.Out, "\nThe managers' state on disk is encrypted with the same unlock key as before: 'shoal unlock-key' shows it.\n")
 			}
 			return nil

@@ -13,10 +13,12 @@ import (
 	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
-	"github.com/shoalnet/shoal/client"
+	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/stack"
 )
 
@@ -74,7 +76,7 @@ status is 0 only if all services run as the files say.`,
 				return err
 			}
 			if f.Mistakes != nil {
-				if !stack.Tolerates(cmd.Context(), c.API(), args[0]) {
+				if !stack.Tolerates(cmd.Context(), typed.Of[public.Client](c.API()), args[0]) {
 					return f.Mistakes
 				}
 				fmt.Fprintln(c.Err, "warning:", f.Mistakes)
@@ -86,7 +88,7 @@ status is 0 only if all services run as the files say.`,
 			if auth {
 				s.Auth = logins.ForImage
 			}
-			plan, err := stack.NewPlan(cmd.Context(), c.API(), o, s)
+			plan, err := stack.NewPlan(cmd.Context(), typed.Of[public.Client](c.API()), o, s)
 			if err != nil {
 				return err
 			}

@@ -7,11 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/stack"
 )
@@ -39,7 +40,7 @@ secrets or the data of volumes.`,
 			if err != nil {
 				return err
 			}
-			plan, err := stack.NewPlan(cmd.Context(), c.API(), s.Objects, stack.Settings{Resolve: stack.ResolveNever, Import: true})
+			plan, err := stack.NewPlan(cmd.Context(), typed.Of[public.Client](c.API()), s.Objects, stack.Settings{Resolve: stack.ResolveNever, Import: true})
 			if err != nil {
 				return err
 			}
@@ -84,8 +85,8 @@ secrets or the data of volumes.`,
 
 // adviseScope names the setting that scripts from a swarm count on, unless somebody has chosen it.
 func adviseScope(ctx context.Context, c *cli.Env) {
-	now, err := c.Control().ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
-	if err == nil && now.Msg.GetContainerScope() == "" {
+	now, err := c.Control().ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
+	if err == nil && now.GetContainerScope() == "" {
 		fmt.Fprintln(c.Err, "note: unlike in a swarm, 'docker rm NAME' on a manager also finds the containers of other nodes: "+
 			"keep names to their nodes with "+advice.KeepNamesToNodes.For())
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"connectrpc.com/connect"
 	"github.com/docker/go-units"
 	"github.com/moby/go-archive"
 	"github.com/moby/go-archive/compression"
@@ -20,8 +19,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/localfile"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/msgio"
-	"github.com/shoalnet/shoal/peer"
 )
 
 func cpCmd(c *cli.Env) *cobra.Command {
@@ -77,7 +76,7 @@ func taskPath(arg string) (task, path string) {
 type copying struct{ archive, follow, quiet bool }
 
 // stream begins a copy on a task's node. Its end is that of the context.
-func (k copying) stream(ctx context.Context, c *cli.Env, ref string, start *shoalv1.CopyRequest_Start) (*connect.BidiStreamForClient[shoalv1.CopyRequest, shoalv1.CopyResponse], string, error) {
+func (k copying) stream(ctx context.Context, c *cli.Env, ref string, start *shoalv1.CopyRequest_Start) (rpc.BidiStreamForClient[shoalv1.CopyRequest, shoalv1.CopyResponse], string, error) {
 	t, err := c.RunningTask(ctx, ref)
 	if err != nil {
 		return nil, "", c.PointTo(ctx, ref, err, "its tasks are REPLICAS")
@@ -86,8 +85,7 @@ func (k copying) stream(ctx context.Context, c *cli.Env, ref string, start *shoa
 		return nil, "", fmt.Errorf("task %s is %s and not on a node yet", t.Name, t.GetStatus().GetState())
 	}
 	start.Task = t.Id
-	s := c.Node().Copy(ctx)
-	s.RequestHeader().Set(peer.NodeHeader, t.Node)
+	s := c.Node().Copy(rpc.OnNode(ctx, t.Node))
 	if err := s.Send(&shoalv1.CopyRequest{Msg: &shoalv1.CopyRequest_Start_{Start: start}}); err != nil && !errors.Is(err, io.EOF) {
 		return nil, "", c.API().Explain(err)
 	}

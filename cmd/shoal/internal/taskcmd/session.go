@@ -20,8 +20,9 @@ import (
 	"golang.org/x/term"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
@@ -44,7 +45,7 @@ type session struct {
 	start *shoalv1.ExecRequest_Start
 
 	mu      sync.Mutex
-	stream  *connect.BidiStreamForClient[shoalv1.ExecRequest, shoalv1.ExecResponse]
+	stream  rpc.BidiStreamForClient[shoalv1.ExecRequest, shoalv1.ExecResponse]
 	changed chan struct{} // closed when stream is another
 	ctx     context.Context
 	seen    [2]int64  // bytes of output and of error output that were passed on
@@ -69,7 +70,7 @@ const signalTimeout = 3 * time.Second
 func (s *session) signal(sig int32) bool {
 	ctx, cancel := context.WithTimeout(s.ctx, signalTimeout)
 	defer cancel()
-	if _, err := s.c.Node().Signal(ctx, client.ForNode(&shoalv1.SignalRequest{Id: s.start.Id, Signal: sig}, s.node)); err == nil {
+	if _, err := s.c.Node().Signal(rpc.OnNode(ctx, s.node), &shoalv1.SignalRequest{Id: s.start.Id, Signal: sig}); err == nil {
 		return true
 	}
 	sent := make(chan error, 1)
@@ -102,7 +103,7 @@ func (s *session) sendSure(r *shoalv1.ExecRequest) bool {
 }
 
 // use makes stream the session's.
-func (s *session) use(stream *connect.BidiStreamForClient[shoalv1.ExecRequest, shoalv1.ExecResponse]) {
+func (s *session) use(stream rpc.BidiStreamForClient[shoalv1.ExecRequest, shoalv1.ExecResponse]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stream = stream
@@ -218,8 +219,7 @@ func (s *session) once(out, errs io.Writer) error {
 	c := s.c
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
-	stream := c.Node().Exec(ctx)
-	stream.RequestHeader().Set(peer.NodeHeader, s.node)
+	stream := c.Node().Exec(rpc.OnNode(ctx, s.node))
 	if err := stream.Send(&shoalv1.ExecRequest{Msg: &shoalv1.ExecRequest_Start_{Start: s.start}}); err != nil && !errors.Is(err, io.EOF) {
 		if e := c.API().Explain(err); e != err {
 			return e // there is no agent
@@ -413,16 +413,15 @@ func (s *session) ended(t *shoalv1.Task) *shoalv1.TaskStatus {
 	ctx, cancel := context.WithTimeout(s.ctx, 10*time.Second)
 	defer cancel()
 	here := func() *shoalv1.Task {
-		req := client.ForNode(&shoalv1.TasksRequest{}, t.Node)
-		resp, err := s.c.Node().Tasks(ctx, req)
+		resp, err := s.c.Node().Tasks(rpc.OnNode(ctx, t.Node), &shoalv1.TasksRequest{})
 		if err != nil {
 			return nil
 		}
-		i := slices.IndexFunc(resp.Msg.Tasks, func(o *shoalv1.Task) bool { return o.Id == t.Id })
+		i := slices.IndexFunc(resp.Tasks, func(o *shoalv1.Task) bool { return o.Id == t.Id })
 		if i < 0 {
 			return nil
 		}
-		return resp.Msg.Tasks[i]
+		return resp.Tasks[i]
 	}
 	if o := here(); o != nil {
 		if client.Ended(o) && o.Run >= t.Run {

@@ -10,8 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // livingTask finds a task to act on where it runs. Of one that does not, the error ends
@@ -41,8 +42,7 @@ of it is replaced.`,
 				if err != nil {
 					return err
 				}
-				req := client.ForNode(&shoalv1.KillRequest{Task: t.Id, Signal: sig}, t.Node)
-				_, err = c.Node().Kill(ctx, req)
+				_, err = c.Node().Kill(rpc.OnNode(ctx, t.Node), &shoalv1.KillRequest{Task: t.Id, Signal: sig})
 				return older(err, "kill", t.Name)
 			})
 		}}

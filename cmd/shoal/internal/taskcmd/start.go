@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // ownTask finds a task of its own, by its name or ID. Of a service, or a replica of one,

@@ -10,8 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
@@ -118,9 +119,9 @@ func awaitFiles(ctx context.Context, c *cli.Env, t *shoalv1.Task) {
 	there := func() bool {
 		ctx, cancel := context.WithTimeout(ctx, answerTime)
 		defer cancel()
-		resp, err := c.Node().Tasks(ctx, client.ForNode(&shoalv1.TasksRequest{}, t.GetNode()))
+		resp, err := c.Node().Tasks(rpc.OnNode(ctx, t.GetNode()), &shoalv1.TasksRequest{})
 		same := func(o *shoalv1.Task) bool { return o.GetId() == t.GetId() }
-		return err == nil && slices.ContainsFunc(resp.Msg.GetTasks(), same)
+		return err == nil && slices.ContainsFunc(resp.GetTasks(), same)
 	}
 	for end := time.Now().Add(filesTime); there() && time.Now().Before(end); {
 		if !sleep.For(ctx, 20*time.Millisecond) {

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 func topCmd(c *cli.Env) *cobra.Command {
@@ -23,15 +23,14 @@ include the column PID. PIDs are those of the node.`,
 			if err != nil {
 				return err
 			}
-			req := client.ForNode(&shoalv1.TopRequest{Task: t.Id, Args: args[1:]}, t.Node)
-			resp, err := c.Node().Top(ctx, req)
+			resp, err := c.Node().Top(rpc.OnNode(ctx, t.Node), &shoalv1.TopRequest{Task: t.Id, Args: args[1:]})
 			if err != nil {
 				return older(err, "top", t.Name)
 			}
-			if len(resp.Msg.Lines) < 2 {
+			if len(resp.Lines) < 2 {
 				return fmt.Errorf("task %s has no running process", t.Name)
 			}
-			fmt.Fprintln(c.Out, strings.Join(resp.Msg.Lines, "\n"))
+			fmt.Fprintln(c.Out, strings.Join(resp.Lines, "\n"))
 			return nil
 		}}
 	cmd.Flags().SetInterspersed(false) // what follows the task is ps's

@@ -10,11 +10,12 @@ import (
 	"os/exec"
 	"runtime"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/ui"
 )
 
@@ -40,7 +41,7 @@ with 'shoal agent --ui-addr'. Sign in there with the token of 'shoal token ui'.`
 				return cli.UsageError(cmd, fmt.Errorf("--addr %q: want a loopback address with a port, like 127.0.0.1:9948; 'shoal agent --ui-addr' serves the page on the network", addr))
 			}
 			// A mistake in the socket, or a node in no cluster, is told here rather than in the browser.
-			if err := ui.CheckManager(cmd.Context(), c.API()); err != nil {
+			if err := ui.CheckManager(cmd.Context(), typed.Of[public.Client](c.API())); err != nil {
 				return err
 			}
 			ln, err := net.Listen("tcp", addr)
@@ -50,7 +51,7 @@ with 'shoal agent --ui-addr'. Sign in there with the token of 'shoal token ui'.`
 			if err != nil {
 				return fmt.Errorf("--addr %s: %w", addr, err)
 			}
-			s := ui.New(ui.Config{Client: c.API()})
+			s := ui.New(ui.Config{Client: typed.Of[public.Client](c.API())})
 			defer s.Close()
 			link := fmt.Sprintf("http://%s/#code=%s", ln.Addr(), s.Code())
 			fmt.Fprintf(c.Out, "The page is at this address until you press Ctrl+C. The link works once:\n\n    %s\n\n", link)
@@ -101,7 +102,7 @@ func Token(c *cli.Env) *cobra.Command {
 				scope = "personal"
 				t, err = personalToken(cmd.Context(), c)
 			} else {
-				t, err = ui.Token(cmd.Context(), c.API(), scope)
+				t, err = ui.Token(cmd.Context(), typed.Of[public.Client](c.API()), scope)
 			}
 			if err != nil {
 				return err
@@ -120,9 +121,9 @@ func Token(c *cli.Env) *cobra.Command {
 }
 
 func personalToken(ctx context.Context, c *cli.Env) (string, error) {
-	resp, err := c.Control().ShowPageToken(ctx, connect.NewRequest(&shoalv1.ShowPageTokenRequest{}))
+	resp, err := c.Control().ShowPageToken(ctx, &shoalv1.ShowPageTokenRequest{})
 	if err != nil {
 		return "", err
 	}
-	return resp.Msg.Token, nil
+	return resp.Token, nil
 }

@@ -86,11 +86,11 @@ context, before you upgrade the first node. It changes nothing.`,
 
 // read lists what the cluster has. It uses only calls that its level knows.
 func read(ctx context.Context, c *cli.Env) (out outlook.Cluster, _ error) {
-	info, err := c.Local().Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	info, err := c.Local().Info(ctx, &shoalv1.InfoRequest{})
 	if err != nil {
 		return out, err
 	}
-	out.Level = int(info.Msg.GetClusterLevel())
+	out.Level = int(info.GetClusterLevel())
 	services, err := c.Services(ctx)
 	if out.Services, err = converted(services, err, api.ToService); err != nil {
 		return out, err
@@ -111,21 +111,21 @@ func read(ctx context.Context, c *cli.Env) (out outlook.Cluster, _ error) {
 }
 
 func readUsers(ctx context.Context, c *cli.Env, into *outlook.Cluster) error {
-	users, err := c.Control().ListUsers(ctx, connect.NewRequest(&shoalv1.ListUsersRequest{}))
+	users, err := c.Control().ListUsers(ctx, &shoalv1.ListUsersRequest{})
 	if connect.CodeOf(err) == connect.CodePermissionDenied {
 		fmt.Fprintln(c.Err, "warning: the changes for users are left out, because only admins can list users")
 		return nil
 	} else if err != nil {
 		return err
 	}
-	for _, u := range users.Msg.GetUsers() {
+	for _, u := range users.GetUsers() {
 		into.Users = append(into.Users, api.ToUser(u))
 	}
-	shown, err := c.Control().ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
+	shown, err := c.Control().ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
 	if err != nil {
 		return err
 	}
-	into.Pools, err = api.Prefixes("pool", shown.Msg.GetCluster().GetAddressPools())
+	into.Pools, err = api.Prefixes("pool", shown.GetCluster().GetAddressPools())
 	return err
 }
 

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -89,11 +88,11 @@ func audit(c *cli.Env) *cobra.Command {
 				}
 				*to = max(at.UnixMilli(), 1)
 			}
-			resp, err := c.Control().ListAudit(cmd.Context(), connect.NewRequest(req))
+			resp, err := c.Control().ListAudit(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
-			return l.Print(c, cmd, resp.Msg.Entries)
+			return l.Print(c, cmd, resp.Entries)
 		},
 	}
 	l.AddFlags(c, cmd)

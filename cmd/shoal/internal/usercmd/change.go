@@ -10,14 +10,13 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -79,11 +78,11 @@ func (s *settings) prepare(cmd *cobra.Command, c *cli.Env) (req *shoalv1.Credent
 }
 
 func needTeams(ctx context.Context, c *cli.Env) error {
-	info, err := c.Local().Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
+	info, err := c.Local().Info(ctx, &shoalv1.InfoRequest{})
 	if err != nil {
 		return err
 	}
-	if level := cmp.Or(info.Msg.ClusterLevel, info.Msg.Level); level < spec.LevelTeams {
+	if level := cmp.Or(info.ClusterLevel, info.Level); level < spec.LevelTeams {
 		return fmt.Errorf("quotas and credentials need all managers at feature level %d, and the cluster is at level %d: "+
 			"upgrade them", spec.LevelTeams, level)
 	}
@@ -142,11 +141,11 @@ func create(c *cli.Env) *cobra.Command {
 			if req.Credential, err = s.prepare(cmd, c); err != nil {
 				return err
 			}
-			resp, err := c.Control().CreateUser(cmd.Context(), connect.NewRequest(req))
+			resp, err := c.Control().CreateUser(cmd.Context(), req)
 			if err == nil && s.credential {
-				return s.printCredential(c, resp.Msg.Credential)
+				return s.printCredential(c, resp.Credential)
 			} else if err == nil {
-				s.printInvitation(c, resp.Msg.User, resp.Msg.Invitation)
+				s.printInvitation(c, resp.User, resp.Invitation)
 			}
 			return err
 		},
@@ -194,11 +193,11 @@ role than deploy takes stacks, grants and quota away. Running services keep what
 				}
 			}
 			req.Ref, req.Version, req.User, req.ExpiresMs = u.Id, u.Version, u, s.expires.Milliseconds()
-			resp, err := c.Control().UpdateUser(cmd.Context(), connect.NewRequest(req))
+			resp, err := c.Control().UpdateUser(cmd.Context(), req)
 			if err == nil && s.credential {
-				return s.printCredential(c, resp.Msg.Credential)
+				return s.printCredential(c, resp.Credential)
 			} else if err == nil && req.Invite {
-				s.printInvitation(c, resp.Msg.User, resp.Msg.Invitation)
+				s.printInvitation(c, resp.User, resp.Invitation)
 			} else if err == nil && !s.quiet {
 				fmt.Fprintln(c.Out, args[0])
 			}

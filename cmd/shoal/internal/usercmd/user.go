@@ -7,14 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -26,12 +25,12 @@ func Commands(c *cli.Env) []*cobra.Command {
 }
 
 func find(ctx context.Context, c *cli.Env, refs ...string) ([]*shoalv1.User, error) {
-	resp, err := c.Control().ListUsers(ctx, connect.NewRequest(&shoalv1.ListUsersRequest{Refs: refs}))
+	resp, err := c.Control().ListUsers(ctx, &shoalv1.ListUsersRequest{Refs: refs})
 	if err != nil {
 		return nil, err
 	}
-	cli.FoundEach(c, "user", refs, resp.Msg.Users)
-	return resp.Msg.Users, nil
+	cli.FoundEach(c, "user", refs, resp.Users)
+	return resp.Users, nil
 }
 
 func names(c *cli.Env) cobra.CompletionFunc {
@@ -157,16 +156,16 @@ func remove(c *cli.Env) *cobra.Command {
 		Args: cli.AtLeast(1), ValidArgsFunction: names(c), Example: "  shoal user rm shop-team",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// Only admins may look users up. Others get one refusal, that of the removal.
-			login, err := c.Control().ShowLogin(cmd.Context(), connect.NewRequest(&shoalv1.ShowLoginRequest{}))
+			login, err := c.Control().ShowLogin(cmd.Context(), &shoalv1.ShowLoginRequest{})
 			if client.IsRetryable(err) {
 				return err
 			}
-			admin := err == nil && (login.Msg.User == nil || login.Msg.User.Role == spec.RoleAdmin)
+			admin := err == nil && (login.User == nil || login.User.Role == spec.RoleAdmin)
 			return c.ForEach(args, func(ref string) error {
 				if admin {
 					_, _ = find(cmd.Context(), c, ref) // names the user; the removal meets the same errors
 				}
-				_, err := c.Control().RemoveUser(cmd.Context(), connect.NewRequest(&shoalv1.RemoveUserRequest{Ref: ref}))
+				_, err := c.Control().RemoveUser(cmd.Context(), &shoalv1.RemoveUserRequest{Ref: ref})
 				return err
 			})
 		},

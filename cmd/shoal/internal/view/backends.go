@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // ModeBackends is what lists show as the mode of a service whose backends are outside of the cluster.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // Kernel asks every live node what its kernel holds of a service.

@@ -11,7 +11,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/localfile"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -66,10 +66,7 @@ func volumeImport(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			stream := c.Node().VolumeImport(cmd.Context())
-			if id != "" {
-				stream.RequestHeader().Set(peer.NodeHeader, id)
-			}
+			stream := c.Node().VolumeImport(rpc.OnNode(cmd.Context(), id))
 			msg := &shoalv1.VolumeImportRequest{Name: args[0]}
 			buf := make([]byte, 256<<10)
 			for {

@@ -8,14 +8,14 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/localfile"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // download writes the archive of a node's volume to out, and what the node says about it to standard error.
 func download(c *cli.Env, cmd *cobra.Command, req *shoalv1.VolumeExportRequest, node string, out io.Writer) error {
-	stream, err := c.Node().VolumeExport(cmd.Context(), client.ForNode(req, node))
+	stream, err := c.Node().VolumeExport(rpc.OnNode(cmd.Context(), node), req)
 	if err != nil {
 		return err
 	}
@@ -41,8 +41,8 @@ func download(c *cli.Env, cmd *cobra.Command, req *shoalv1.VolumeExportRequest, 
 // warnOfOlderNode warns if tasks use a volume whose node can't pause them.
 func warnOfOlderNode(c *cli.Env, cmd *cobra.Command, name, node string) {
 	users := "its writers"
-	if list, err := c.Node().VolumeList(cmd.Context(), client.ForNode(&shoalv1.VolumeListRequest{}, node)); err == nil {
-		for _, v := range list.Msg.GetVolumes() {
+	if list, err := c.Node().VolumeList(rpc.OnNode(cmd.Context(), node), &shoalv1.VolumeListRequest{}); err == nil {
+		for _, v := range list.GetVolumes() {
 			if v.GetName() == name {
 				users = strings.Join(v.GetInUse(), ", ")
 			}

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -80,14 +80,14 @@ func volumeCreate(c *cli.Env) *cobra.Command {
 				return err
 			}
 			req := &shoalv1.VolumeCreateRequest{Name: name, Labels: l, Options: opts, Driver: spec.VolumePlugin(driver)}
-			resp, err := c.Node().VolumeCreate(cmd.Context(), client.ForNode(req, id))
+			resp, err := c.Node().VolumeCreate(rpc.OnNode(cmd.Context(), id), req)
 			if err != nil {
 				return err
 			}
-			if made := resp.Msg.GetVolume(); req.GetDriver() != "" && made.GetDriver() == "" {
+			if made := resp.GetVolume(); req.GetDriver() != "" && made.GetDriver() == "" {
 				return fmt.Errorf("the node has made %s a local volume: upgrade Shoal there, and remove it", made.GetName())
 			}
-			fmt.Fprintln(c.Out, resp.Msg.Volume.Name)
+			fmt.Fprintln(c.Out, resp.Volume.Name)
 			return nil
 		}}
 	cmd.Flags().StringVarP(&driver, "driver", "d", "local", "volume driver: local, or the name of a volume plugin")
@@ -104,11 +104,11 @@ func volumesOf(c *cli.Env, cmd *cobra.Command, node string, needs bool) (string,
 	if err != nil {
 		return "", nil, err
 	}
-	resp, err := c.Node().VolumeList(cmd.Context(), client.ForNode(&shoalv1.VolumeListRequest{Needs: needs}, id))
+	resp, err := c.Node().VolumeList(rpc.OnNode(cmd.Context(), id), &shoalv1.VolumeListRequest{Needs: needs})
 	if err != nil {
 		return "", nil, err
 	}
-	return id, resp.Msg, nil
+	return id, resp, nil
 }
 
 func volumeInspect(c *cli.Env) *cobra.Command {
@@ -151,7 +151,7 @@ func volumeRm(c *cli.Env) *cobra.Command {
 			}
 			var errs []error
 			for _, a := range args {
-				if _, err := c.Node().VolumeRemove(cmd.Context(), client.ForNode(&shoalv1.VolumeRemoveRequest{Name: a, Force: force}, id)); err != nil {
+				if _, err := c.Node().VolumeRemove(rpc.OnNode(cmd.Context(), id), &shoalv1.VolumeRemoveRequest{Name: a, Force: force}); err != nil {
 					errs = append(errs, err)
 					continue
 				}
@@ -174,7 +174,7 @@ func giveUpVolumes(c *cli.Env, cmd *cobra.Command, node string, names []string) 
 	var errs []error
 	for _, name := range names {
 		req := &shoalv1.MoveVolumeRequest{Id: spec.NewID(), Name: name, From: node, GiveUp: true}
-		if _, err := c.Control().MoveVolume(cmd.Context(), connect.NewRequest(req)); err != nil {
+		if _, err := c.Control().MoveVolume(cmd.Context(), req); err != nil {
 			errs = append(errs, err)
 			continue
 		}
@@ -201,8 +201,7 @@ func volumePrune(c *cli.Env) *cobra.Command {
 				if len(v.InUse) > 0 || v.GetNeeded() || !v.Anonymous && !all || v.GetDriver() != "" {
 					continue
 				}
-				req := client.ForNode(&shoalv1.VolumeRemoveRequest{Name: v.Name, Force: true}, id)
-				if _, err := c.Node().VolumeRemove(cmd.Context(), req); connect.CodeOf(err) == connect.CodePermissionDenied {
+				if _, err := c.Node().VolumeRemove(rpc.OnNode(cmd.Context(), id), &shoalv1.VolumeRemoveRequest{Name: v.Name, Force: true}); connect.CodeOf(err) == connect.CodePermissionDenied {
 					refused = err
 					continue
 				} else if err != nil {

@@ -9,14 +9,13 @@ import (
 	"text/template"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/moment"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
@@ -150,7 +149,7 @@ func events(ctx context.Context, c *cli.Env, last *time.Time, seen map[string]bo
 	if !until.IsZero() {
 		req.UntilMs = until.UnixMilli()
 	}
-	stream, err := c.Control().Events(ctx, connect.NewRequest(req))
+	stream, err := c.Control().Events(ctx, req)
 	if err != nil {
 		return err
 	}

@@ -15,9 +15,10 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -230,15 +231,14 @@ func stats(ctx context.Context, c *cli.Env, refs []string) ([]statsRow, error) {
 	}
 	rows := []statsRow{}
 	for node, ids := range byNode {
-		req := client.ForNode(&shoalv1.StatsRequest{Tasks: ids}, node)
-		resp, err := c.Node().Stats(ctx, req)
+		resp, err := c.Node().Stats(rpc.OnNode(ctx, node), &shoalv1.StatsRequest{Tasks: ids})
 		if connect.CodeOf(err) == connect.CodeUnavailable && err != nil {
 			continue // its node is down: it has nothing to show
 		}
 		if err != nil {
 			return nil, err
 		}
-		for _, s := range resp.Msg.Tasks {
+		for _, s := range resp.Tasks {
 			r := statsRow{Task: s.Id, Name: s.Name, Node: nodes.Of(node), RxBytes: s.RxBytes, RxPackets: s.RxPackets,
 				TxBytes: s.TxBytes, TxPackets: s.TxPackets, Dropped: s.Dropped, Connections: s.Connections,
 				Memory: s.Memory, MemoryLimit: cmp.Or(s.MemoryLimit, s.NodeMemory), Pids: s.Pids, PidsLimit: s.PidsLimit, ReadBytes: s.ReadBytes, WriteBytes: s.WriteBytes}

@@ -9,7 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/trace"
 )
@@ -43,7 +45,7 @@ The exit status is 1 if the packet doesn't arrive.`,
 			if _, _, _, err := trace.Destination(args[1]); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			cl, err := trace.Read(ctx, c.API())
+			cl, err := trace.Read(ctx, typed.Of[public.Client](c.API()))
 			if err != nil {
 				return err
 			}

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // This file checks that the managers have stored what the command said, and nothing else (promise 3).

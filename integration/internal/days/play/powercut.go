@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
 	"github.com/shoalnet/shoal/integration/internal/world"
@@ -92,8 +90,8 @@ func (t *turn) unlock(ctx context.Context, n *world.Node) error {
 		return nil
 	}
 	return world.Await(ctx, func() error {
-		info, err := n.API.Local.Info(ctx, connect.NewRequest(&shoalv1.InfoRequest{}))
-		if err != nil || !info.Msg.Locked {
+		info, err := n.API.Local.Info(ctx, &shoalv1.InfoRequest{})
+		if err != nil || !info.Locked {
 			return errors.Join(errors.New("the manager doesn't ask for its key"), err)
 		}
 		for _, key := range slices.Backward(t.keys) {

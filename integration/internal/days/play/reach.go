@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
@@ -33,7 +31,7 @@ type reach struct {
 
 func (p *Player) lookAtReach(ctx context.Context, s *state) (err error) {
 	c := p.desk().API
-	cluster, err1 := c.Control.ShowCluster(ctx, connect.NewRequest(&shoalv1.ShowClusterRequest{}))
+	cluster, err1 := c.Control.ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
 	networks, _, err2 := c.Networks(ctx)
 	addresses, err3 := c.Addresses(ctx)
 	if err := cmp.Or(err1, err2, err3); err != nil {
@@ -41,7 +39,7 @@ func (p *Player) lookAtReach(ctx context.Context, s *state) (err error) {
 	}
 	s.reach = reach{
 		holders: map[string][]string{}, proxies: map[string]wire.Update{}, lan: map[string][]netip.Addr{},
-		cluster: cluster.Msg, networks: map[string]*shoalv1.Network{}, addresses: map[string]*shoalv1.Address{},
+		cluster: cluster, networks: map[string]*shoalv1.Network{}, addresses: map[string]*shoalv1.Address{},
 	}
 	for _, n := range networks {
 		s.networks[n.Name] = n

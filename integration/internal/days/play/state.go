@@ -14,8 +14,8 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/testkit/app"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -83,11 +83,11 @@ func (p *Player) look(ctx context.Context) (*state, error) {
 		if n.Name == p.off {
 			continue
 		}
-		list, err := n.API.Node.ImageList(ctx, client.ForNode(&shoalv1.ImageListRequest{}, ""))
+		list, err := n.API.Node.ImageList(ctx, &shoalv1.ImageListRequest{})
 		if err != nil {
 			return nil, err
 		}
-		for _, i := range list.Msg.Images {
+		for _, i := range list.Images {
 			s.images[i.Digest], s.images[i.Name] = true, true
 		}
 	}

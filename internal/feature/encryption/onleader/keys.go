@@ -132,7 +132,7 @@ func (s *Keys) Amend(n spec.Node, r *shoalv1.ReportRequest) spec.Node {
 }
 
 // RotateEncryption begins a rotation, or tells how it stands.
-func (s *Keys) RotateEncryption(ctx context.Context, req *connect.Request[shoalv1.RotateEncryptionRequest]) (*connect.Response[shoalv1.RotateEncryptionResponse], error) {
+func (s *Keys) RotateEncryption(ctx context.Context, req *shoalv1.RotateEncryptionRequest) (*shoalv1.RotateEncryptionResponse, error) {
 	var e spec.Encryption
 	var nodes []spec.Node
 	err := s.h.Answer(func(st *state.State) error {
@@ -148,7 +148,7 @@ func (s *Keys) RotateEncryption(ctx context.Context, req *connect.Request[shoalv
 	}
 	if first, repeated := leader.FirstResult(ctx); first.Err != nil {
 		return nil, leader.ErrorOf(first)
-	} else if !req.Msg.Look && !repeated {
+	} else if !req.Look && !repeated {
 		was := e
 		if e.Keep < e.Newest {
 			// Both generations are in use: there is no device for a third.
@@ -165,7 +165,7 @@ func (s *Keys) RotateEncryption(ctx context.Context, req *connect.Request[shoalv
 			out.Waits = append(out.Waits, n.Name)
 		}
 	}
-	return connect.NewResponse(out), nil
+	return out, nil
 }
 
 type errRotating spec.Encryption

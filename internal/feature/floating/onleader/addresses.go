@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/eventlog"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -53,15 +54,13 @@ func (s *Addresses) changeAddress(ctx context.Context, c state.ChangeAddress) (*
 }
 
 // CreateAddress creates a floating address.
-func (s *Addresses) CreateAddress(
-	ctx context.Context, req *connect.Request[shoalv1.CreateAddressRequest],
-) (*connect.Response[shoalv1.CreateAddressResponse], error) {
-	a, err := api.ToAddress(req.Msg.GetAddress())
+func (s *Addresses) CreateAddress(ctx context.Context, req *shoalv1.CreateAddressRequest) (*shoalv1.CreateAddressResponse, error) {
+	a, err := api.ToAddress(req.GetAddress())
 	if err != nil {
 		return nil, leader.Invalid(err)
 	}
-	a.ID, a.Created = leader.RequestID(a.ID, req.Header()), time.Now().UnixMilli()
-	res, err := s.h.CreateOnce(ctx, req.Header(), state.Command{ChangeAddress: &state.ChangeAddress{Create: &a}}, s.h.Propose)
+	a.ID, a.Created = leader.RequestID(a.ID, rpc.Incoming(ctx)), time.Now().UnixMilli()
+	res, err := s.h.CreateOnce(ctx, rpc.Incoming(ctx), state.Command{ChangeAddress: &state.ChangeAddress{Create: &a}}, s.h.Propose)
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Address(a.ID)
 		res.Address = &v
@@ -69,37 +68,31 @@ func (s *Addresses) CreateAddress(
 	}); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.CreateAddressResponse{Address: api.Address(*res.Address)}), nil
+	return &shoalv1.CreateAddressResponse{Address: api.Address(*res.Address)}, nil
 }
 
 // UpdateAddress replaces the settings of a floating address.
-func (s *Addresses) UpdateAddress(
-	ctx context.Context, req *connect.Request[shoalv1.UpdateAddressRequest],
-) (*connect.Response[shoalv1.UpdateAddressResponse], error) {
-	if req.Msg.GetAddress() == nil {
+func (s *Addresses) UpdateAddress(ctx context.Context, req *shoalv1.UpdateAddressRequest) (*shoalv1.UpdateAddressResponse, error) {
+	if req.GetAddress() == nil {
 		return nil, leader.Invalid(errors.New("update of an address: no settings are given"))
 	}
-	a, err := api.ToAddress(req.Msg.GetAddress())
+	a, err := api.ToAddress(req.GetAddress())
 	if err != nil {
 		return nil, leader.Invalid(err)
 	}
-	now, err := s.changeAddress(ctx, state.ChangeAddress{Ref: req.Msg.GetRef(), Version: req.Msg.GetVersion(), Update: &a})
-	return connect.NewResponse(&shoalv1.UpdateAddressResponse{Address: now}), err
+	now, err := s.changeAddress(ctx, state.ChangeAddress{Ref: req.GetRef(), Version: req.GetVersion(), Update: &a})
+	return &shoalv1.UpdateAddressResponse{Address: now}, err
 }
 
 // MoveAddress asks a node to take a floating address over.
-func (s *Addresses) MoveAddress(
-	ctx context.Context, req *connect.Request[shoalv1.MoveAddressRequest],
-) (*connect.Response[shoalv1.MoveAddressResponse], error) {
-	now, err := s.changeAddress(ctx, state.ChangeAddress{Ref: req.Msg.GetRef(), MoveTo: req.Msg.GetNode()})
-	return connect.NewResponse(&shoalv1.MoveAddressResponse{Address: now}), err
+func (s *Addresses) MoveAddress(ctx context.Context, req *shoalv1.MoveAddressRequest) (*shoalv1.MoveAddressResponse, error) {
+	now, err := s.changeAddress(ctx, state.ChangeAddress{Ref: req.GetRef(), MoveTo: req.GetNode()})
+	return &shoalv1.MoveAddressResponse{Address: now}, err
 }
 
 // RemoveAddress removes a floating address, and waits until its holders have released it.
-func (s *Addresses) RemoveAddress(
-	ctx context.Context, req *connect.Request[shoalv1.RemoveAddressRequest],
-) (*connect.Response[shoalv1.RemoveAddressResponse], error) {
-	a, err := s.changeAddress(ctx, state.ChangeAddress{Ref: req.Msg.GetRef(), Remove: true})
+func (s *Addresses) RemoveAddress(ctx context.Context, req *shoalv1.RemoveAddressRequest) (*shoalv1.RemoveAddressResponse, error) {
+	a, err := s.changeAddress(ctx, state.ChangeAddress{Ref: req.GetRef(), Remove: true})
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +106,7 @@ func (s *Addresses) RemoveAddress(
 				"address %s was removed, but node %s still has it: run 'shoal doctor' there", a.GetName(), node))
 		}
 	}
-	return connect.NewResponse(&shoalv1.RemoveAddressResponse{}), nil
+	return &shoalv1.RemoveAddressResponse{}, nil
 }
 
 // stillHolds returns the name of a ready node that last reported holding an address, or "". With standbys, any report
@@ -131,13 +124,11 @@ func (s *Addresses) stillHolds(address string, standbys bool) (name string) {
 }
 
 // ListAddresses returns floating addresses with what the nodes have reported of them.
-func (s *Addresses) ListAddresses(
-	ctx context.Context, req *connect.Request[shoalv1.ListAddressesRequest],
-) (*connect.Response[shoalv1.ListAddressesResponse], error) {
+func (s *Addresses) ListAddresses(ctx context.Context, req *shoalv1.ListAddressesRequest) (*shoalv1.ListAddressesResponse, error) {
 	if err := s.h.Reports.Await(ctx, leader.Subjects{}); err != nil {
 		return nil, err
 	}
-	return leader.ReadList(s.h, req.Msg, s.List)
+	return leader.ReadList(s.h, req, s.List)
 }
 
 // List is ListAddresses for a state.

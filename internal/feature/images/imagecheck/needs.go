@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -39,12 +37,12 @@ func Users(needs []*shoalv1.ImageNeed) string {
 }
 
 // Needs returns the images that services can still need. It returns none if the leader doesn't list them.
-func Needs(ctx context.Context, leader shoalv1connect.ControlClient) []*shoalv1.ImageNeed {
-	resp, err := leader.ListImageNeeds(ctx, connect.NewRequest(&shoalv1.ListImageNeedsRequest{}))
+func Needs(ctx context.Context, leader rpc.ControlClient) []*shoalv1.ImageNeed {
+	resp, err := leader.ListImageNeeds(ctx, &shoalv1.ListImageNeedsRequest{})
 	if err != nil {
 		return nil
 	}
-	return resp.Msg.GetNeeds()
+	return resp.GetNeeds()
 }
 
 // Stranded returns a warning for each needed image that came from no registry, and that only drained, down or removed

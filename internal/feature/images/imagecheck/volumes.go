@@ -10,10 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -80,7 +79,7 @@ func mountOf(mounts []*shoalv1.Mount, dir string) *shoalv1.Mount {
 }
 
 // Inspect asks a node for an image.
-type Inspect func(ctx context.Context, node, image string) (*connect.Response[shoalv1.ImageInspectResponse], error)
+type Inspect func(ctx context.Context, node, image string) (*shoalv1.ImageInspectResponse, error)
 
 // Config returns an image's configuration from the first of some nodes that has the image, or nil.
 func Config(ctx context.Context, inspect Inspect, image string, nodes []string) []byte {
@@ -89,7 +88,7 @@ func Config(ctx context.Context, inspect Inspect, image string, nodes []string) 
 		resp, err := inspect(ctx, node, image)
 		cancel()
 		if err == nil {
-			return resp.Msg.GetConfig()
+			return resp.GetConfig()
 		}
 	}
 	return nil
@@ -100,8 +99,8 @@ func Volumes(ctx context.Context, c *client.Client, s *shoalv1.ServiceSpec) (out
 	if !KeepsData(s) {
 		return nil, true
 	}
-	inspect := func(ctx context.Context, node, image string) (*connect.Response[shoalv1.ImageInspectResponse], error) {
-		return c.Node.ImageInspect(ctx, client.ForNode(&shoalv1.ImageInspectRequest{Image: image}, node))
+	inspect := func(ctx context.Context, node, image string) (*shoalv1.ImageInspectResponse, error) {
+		return c.Node.ImageInspect(rpc.OnNode(ctx, node), &shoalv1.ImageInspectRequest{Image: image})
 	}
 	image := s.GetTask().GetContainer().GetImage()
 	config := Config(ctx, inspect, image, []string{""}) // the node that c talks to

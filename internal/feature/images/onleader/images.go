@@ -158,8 +158,7 @@ func (s *Images) findImage(image string, nodes []spec.Node) (f found, err error)
 }
 
 // FindImage tells a node where to get an image that it is to run.
-func (s *Images) FindImage(ctx context.Context, req *connect.Request[shoalv1.FindImageRequest]) (*connect.Response[shoalv1.FindImageResponse], error) {
-	r := req.Msg
+func (s *Images) FindImage(ctx context.Context, r *shoalv1.FindImageRequest) (*shoalv1.FindImageResponse, error) {
 	reader := cmp.Or(r.Reader, r.Node)
 	user := peer.CallerFrom(ctx).Kind&peer.Users != 0
 	var nodes []spec.Node
@@ -210,12 +209,12 @@ func (s *Images) FindImage(ctx context.Context, req *connect.Request[shoalv1.Fin
 	resp := &shoalv1.FindImageResponse{Digest: f.digest, Worker: f.worker, WorkerDigest: f.workerDigest, PulledMs: f.pulled}
 	ids := slices.DeleteFunc(f.nodes, func(id string) bool { return id == reader })
 	if f.digest == "" {
-		return connect.NewResponse(resp), nil
+		return resp, nil
 	}
 	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 	resp.Nodes = ids[:min(len(ids), maxHolders)]
 	if resp.Permit, err = (ImagePermit{Reader: reader, Digest: f.digest, Login: login}).Sign(s.creds); err != nil {
 		return nil, connect.NewError(connect.CodeInternal, err)
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/distribution/reference"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -105,20 +104,16 @@ func (all imageNeeds) locate(held map[string]heldImages, nodes []spec.Node) {
 }
 
 // CheckImages tells a node which of its images services can still need.
-func (s *Images) CheckImages(
-	_ context.Context, req *connect.Request[shoalv1.CheckImagesRequest],
-) (*connect.Response[shoalv1.CheckImagesResponse], error) {
+func (s *Images) CheckImages(_ context.Context, req *shoalv1.CheckImagesRequest) (*shoalv1.CheckImagesResponse, error) {
 	var all imageNeeds
-	if err := s.h.Answer(func(st *state.State) error { all = imageNeedsOf(st, req.Msg.GetNode()); return nil }); err != nil {
+	if err := s.h.Answer(func(st *state.State) error { all = imageNeedsOf(st, req.GetNode()); return nil }); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(all.among(req.Msg.GetKeys())), nil
+	return all.among(req.GetKeys()), nil
 }
 
 // ListImageNeeds lists the images that services can still need, and the nodes that have them.
-func (s *Images) ListImageNeeds(
-	ctx context.Context, _ *connect.Request[shoalv1.ListImageNeedsRequest],
-) (*connect.Response[shoalv1.ListImageNeedsResponse], error) {
+func (s *Images) ListImageNeeds(ctx context.Context, _ *shoalv1.ListImageNeedsRequest) (*shoalv1.ListImageNeedsResponse, error) {
 	var all imageNeeds
 	var nodes []spec.Node
 	if err := s.h.Answer(func(st *state.State) error { all, nodes = imageNeedsOf(st, ""), st.Nodes(); return nil }); err != nil {
@@ -133,7 +128,7 @@ func (s *Images) ListImageNeeds(
 	s.mu.Unlock()
 	all = all.keyed()
 	all.locate(held, nodes)
-	return connect.NewResponse(&shoalv1.ListImageNeedsResponse{Needs: all}), nil
+	return &shoalv1.ListImageNeedsResponse{Needs: all}, nil
 }
 
 // CheckAlone answers CheckImages from what a manager has, without a leader. It returns nil unless that one is the only

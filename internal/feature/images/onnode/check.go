@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"connectrpc.com/connect"
 	"golang.org/x/sync/errgroup"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -50,8 +49,8 @@ func (k *Keeper) configs(ctx context.Context, c *doctor.Cluster, needs []*shoalv
 		image := t.GetSpec().GetContainer().GetImage()
 		tasks[image] = append(tasks[image], t)
 	}
-	inspect := func(ctx context.Context, node, image string) (*connect.Response[shoalv1.ImageInspectResponse], error) {
-		return k.cfg.Dial(node).ImageInspect(ctx, connect.NewRequest(&shoalv1.ImageInspectRequest{Image: image}))
+	inspect := func(ctx context.Context, node, image string) (*shoalv1.ImageInspectResponse, error) {
+		return k.cfg.Dial(node).ImageInspect(ctx, &shoalv1.ImageInspectRequest{Image: image})
 	}
 	configs := map[string]*[]byte{}
 	var readers errgroup.Group

@@ -28,9 +28,9 @@ func (k *Keeper) Needs(ctx context.Context, keys []string) (Needs, error) {
 	defer cancel()
 	req := &shoalv1.CheckImagesRequest{Node: k.cfg.Node, Keys: keys}
 	var answer *shoalv1.CheckImagesResponse
-	switch resp, err := k.cfg.Managers.CheckImages(ctx, connect.NewRequest(req)); {
+	switch resp, err := k.cfg.Managers.CheckImages(ctx, req); {
 	case err == nil:
-		answer = resp.Msg
+		answer = resp
 	case connect.CodeOf(err) == connect.CodeUnimplemented: // by an older leader
 	default:
 		if own := k.cfg.Manager(); own != nil {

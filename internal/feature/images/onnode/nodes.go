@@ -17,14 +17,13 @@ import (
 
 // FindImage implements runtime.ImageNodes.
 func (k *Keeper) FindImage(ctx context.Context, image string) (runtime.ImageSource, error) {
-	resp, err := k.cfg.Managers.FindImage(ctx, connect.NewRequest(&shoalv1.FindImageRequest{Node: k.cfg.Node, Image: image}))
+	f, err := k.cfg.Managers.FindImage(ctx, &shoalv1.FindImageRequest{Node: k.cfg.Node, Image: image})
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
 		return runtime.ImageSource{}, nil // by an older leader
 	}
 	if err != nil {
 		return runtime.ImageSource{}, err
 	}
-	f := resp.Msg
 	src := runtime.ImageSource{Digest: f.Digest, Nodes: f.Nodes, Permit: f.Permit, Worker: f.Worker, WorkerDigest: f.WorkerDigest}
 	if f.PulledMs != 0 {
 		src.Pulled = time.UnixMilli(f.PulledMs)
@@ -34,7 +33,7 @@ func (k *Keeper) FindImage(ctx context.Context, image string) (runtime.ImageSour
 
 // ReadImage implements runtime.ImageNodes.
 func (k *Keeper) ReadImage(ctx context.Context, from runtime.ImageSource, node, digest string, offset int64) (runtime.ImagePart, io.ReadCloser, error) {
-	stream, err := k.cfg.Dial(node).ImageRead(ctx, connect.NewRequest(&shoalv1.ImageReadRequest{Node: k.cfg.Node, Image: from.Digest, Permit: from.Permit, Digest: digest, Offset: offset}))
+	stream, err := k.cfg.Dial(node).ImageRead(ctx, &shoalv1.ImageReadRequest{Node: k.cfg.Node, Image: from.Digest, Permit: from.Permit, Digest: digest, Offset: offset})
 	if err != nil {
 		return runtime.ImagePart{}, nil, err
 	}

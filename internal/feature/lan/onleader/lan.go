@@ -8,8 +8,6 @@ import (
 	"net/netip"
 	"strconv"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
@@ -81,16 +79,15 @@ func ConfigOnly(n spec.Network) (spec.Network, error) {
 }
 
 // ConfigureNetwork creates or removes a config-only network of the calling node, which may be a worker.
-func (s *LANs) ConfigureNetwork(ctx context.Context, req *connect.Request[shoalv1.ConfigureNetworkRequest],
-) (*connect.Response[shoalv1.ConfigureNetworkResponse], error) {
-	node, create := req.Msg.GetNode(), req.Msg.GetCreate()
+func (s *LANs) ConfigureNetwork(ctx context.Context, req *shoalv1.ConfigureNetworkRequest) (*shoalv1.ConfigureNetworkResponse, error) {
+	node, create := req.GetNode(), req.GetCreate()
 	if node == "" {
 		return nil, leader.Invalid(errors.New("the request names no node"))
 	}
 	if err := s.h.Reports.Spend(ctx, node); err != nil {
 		return nil, err
 	}
-	cmd := state.Command{RemoveNetwork: &state.RemoveNetwork{Ref: req.Msg.GetRemove(), Node: node}}
+	cmd := state.Command{RemoveNetwork: &state.RemoveNetwork{Ref: req.GetRemove(), Node: node}}
 	if create != nil {
 		// Labels would give the network to a stack.
 		if len(create.GetLabels()) > 0 {
@@ -107,5 +104,5 @@ func (s *LANs) ConfigureNetwork(ctx context.Context, req *connect.Request[shoalv
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.ConfigureNetworkResponse{Id: res.Network.ID}), nil
+	return &shoalv1.ConfigureNetworkResponse{Id: res.Network.ID}, nil
 }

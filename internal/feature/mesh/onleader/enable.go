@@ -15,10 +15,8 @@ import (
 )
 
 // EnableMesh turns the mesh on, and tells which nodes aren't in it yet.
-func (b *Board) EnableMesh(
-	ctx context.Context, req *connect.Request[shoalv1.EnableMeshRequest],
-) (*connect.Response[shoalv1.EnableMeshResponse], error) {
-	if !req.Msg.GetLook() {
+func (b *Board) EnableMesh(ctx context.Context, req *shoalv1.EnableMeshRequest) (*shoalv1.EnableMeshResponse, error) {
+	if !req.GetLook() {
 		if _, err := b.h.Propose(ctx, state.Command{EnableMesh: &state.EnableMesh{}}); err != nil {
 			return nil, err
 		}
@@ -28,7 +26,7 @@ func (b *Board) EnableMesh(
 		resp.Outside = b.Outside(st.Nodes())
 		return nil
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // PlaceJoiner checks that the cluster can reach a node that joins. own is the leader's address.

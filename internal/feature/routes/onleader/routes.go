@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"connectrpc.com/connect"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalnet/shoal/api"
@@ -101,10 +100,8 @@ func doorWarnings(st *state.State, services []spec.Service) (warnings []string) 
 }
 
 // ListRoutes returns routes with their certificates.
-func (s *Routes) ListRoutes(
-	_ context.Context, req *connect.Request[shoalv1.ListRoutesRequest],
-) (_ *connect.Response[shoalv1.ListRoutesResponse], err error) {
-	host := req.Msg.Host
+func (s *Routes) ListRoutes(_ context.Context, req *shoalv1.ListRoutesRequest) (_ *shoalv1.ListRoutesResponse, err error) {
+	host := req.Host
 	if host != "" {
 		if host, err = canonicalHost(host); err != nil {
 			return nil, err
@@ -114,8 +111,8 @@ func (s *Routes) ListRoutes(
 	var services []spec.Service
 	if err := s.h.Answer(func(st *state.State) error {
 		switch resp.Nodes = proxyNames(st); {
-		case req.Msg.Service != "":
-			v, err := st.Service(req.Msg.Service)
+		case req.Service != "":
+			v, err := st.Service(req.Service)
 			if services = []spec.Service{v}; err != nil {
 				return err
 			}
@@ -124,7 +121,7 @@ func (s *Routes) ListRoutes(
 		case st.HasRoutes():
 			services = st.Services()
 		}
-		if resp.Warnings = doorWarnings(st, services); req.Msg.WarningsOnly {
+		if resp.Warnings = doorWarnings(st, services); req.WarningsOnly {
 			if len(resp.Nodes) == 0 && st.HasRoutes() {
 				resp.Warnings = append(resp.Warnings, findings.NoProxy)
 			}
@@ -153,30 +150,26 @@ func (s *Routes) ListRoutes(
 	slices.SortFunc(resp.Routes, func(a, b *shoalv1.RouteInfo) int {
 		return cmp.Or(cmp.Compare(a.Route.Host, b.Route.Host), cmp.Compare(a.Route.Path, b.Route.Path))
 	})
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // RenewRoute has a host's certificate ordered now.
-func (s *Routes) RenewRoute(
-	ctx context.Context, req *connect.Request[shoalv1.RenewRouteRequest],
-) (*connect.Response[shoalv1.RenewRouteResponse], error) {
+func (s *Routes) RenewRoute(ctx context.Context, req *shoalv1.RenewRouteRequest) (*shoalv1.RenewRouteResponse, error) {
 	if first, repeated := leader.FirstResult(ctx); repeated {
-		return connect.NewResponse(&shoalv1.RenewRouteResponse{}), leader.ErrorOf(first)
+		return &shoalv1.RenewRouteResponse{}, leader.ErrorOf(first)
 	}
-	host, err := canonicalHost(req.Msg.Host)
+	host, err := canonicalHost(req.Host)
 	if err == nil {
 		err = s.h.Verify()
 	}
 	if err == nil {
 		err = s.certificates.Renew(ctx, host)
 	}
-	return connect.NewResponse(&shoalv1.RenewRouteResponse{}), err
+	return &shoalv1.RenewRouteResponse{}, err
 }
 
 // ShowProxy returns the cluster's settings for routes.
-func (s *Routes) ShowProxy(
-	context.Context, *connect.Request[shoalv1.ShowProxyRequest],
-) (*connect.Response[shoalv1.ShowProxyResponse], error) {
+func (s *Routes) ShowProxy(context.Context, *shoalv1.ShowProxyRequest) (*shoalv1.ShowProxyResponse, error) {
 	resp := &shoalv1.ShowProxyResponse{DefaultDirectory: s.certificates.DefaultIssuer()}
 	err := s.h.Answer(func(st *state.State) error {
 		set := st.ProxySettings()
@@ -184,15 +177,13 @@ func (s *Routes) ShowProxy(
 		resp.Nodes = proxyNames(st)
 		return nil
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // UpdateProxy replaces the cluster's settings for routes.
-func (s *Routes) UpdateProxy(
-	ctx context.Context, req *connect.Request[shoalv1.UpdateProxyRequest],
-) (*connect.Response[shoalv1.UpdateProxyResponse], error) {
+func (s *Routes) UpdateProxy(ctx context.Context, req *shoalv1.UpdateProxyRequest) (*shoalv1.UpdateProxyResponse, error) {
 	set := state.ProxySettings{
-		Proxy: api.ToProxy(req.Msg.Proxy), Issuer: api.ToIssuer(req.Msg.Issuer), Version: req.Msg.Version,
+		Proxy: api.ToProxy(req.Proxy), Issuer: api.ToIssuer(req.Issuer), Version: req.Version,
 	}
 	if err := set.Issuer.Validate(); err != nil {
 		return nil, leader.Invalid(err)
@@ -201,24 +192,20 @@ func (s *Routes) UpdateProxy(
 		return nil, leader.Invalid(err)
 	}
 	_, err := s.h.Propose(ctx, state.Command{UpdateProxy: &state.UpdateProxy{Settings: set}})
-	return connect.NewResponse(&shoalv1.UpdateProxyResponse{}), err
+	return &shoalv1.UpdateProxyResponse{}, err
 }
 
 // ShowRouteCA returns the certificate of the cluster's CA for routes.
-func (s *Routes) ShowRouteCA(
-	ctx context.Context, _ *connect.Request[shoalv1.ShowRouteCARequest],
-) (*connect.Response[shoalv1.ShowRouteCAResponse], error) {
+func (s *Routes) ShowRouteCA(ctx context.Context, _ *shoalv1.ShowRouteCARequest) (*shoalv1.ShowRouteCAResponse, error) {
 	if err := s.h.Verify(); err != nil {
 		return nil, err
 	}
 	ca, err := s.certificates.Authority(ctx)
-	return connect.NewResponse(&shoalv1.ShowRouteCAResponse{Certificate: string(ca)}), err
+	return &shoalv1.ShowRouteCAResponse{Certificate: string(ca)}, err
 }
 
 // ProxyCertificates gives a node of the proxy the certificates and keys that have changed.
-func (s *Routes) ProxyCertificates(
-	ctx context.Context, req *connect.Request[shoalv1.ProxyCertificatesRequest],
-) (*connect.Response[shoalv1.ProxyCertificatesResponse], error) {
+func (s *Routes) ProxyCertificates(ctx context.Context, req *shoalv1.ProxyCertificatesRequest) (*shoalv1.ProxyCertificatesResponse, error) {
 	term, err := s.h.Term()
 	if err != nil {
 		return nil, err
@@ -226,17 +213,15 @@ func (s *Routes) ProxyCertificates(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(term, cancel)()
-	resp, err := s.certificates.Changes(ctx, req.Msg)
-	return connect.NewResponse(resp), err
+	resp, err := s.certificates.Changes(ctx, req)
+	return resp, err
 }
 
 // ProxyChallenges gives a node of the proxy the answers to the open challenges.
-func (s *Routes) ProxyChallenges(
-	_ context.Context, req *connect.Request[shoalv1.ProxyChallengesRequest],
-) (*connect.Response[shoalv1.ProxyChallengesResponse], error) {
+func (s *Routes) ProxyChallenges(_ context.Context, req *shoalv1.ProxyChallengesRequest) (*shoalv1.ProxyChallengesResponse, error) {
 	if err := s.h.Verify(); err != nil {
 		return nil, err
 	}
-	resp, err := s.certificates.Challenges(req.Msg.Node)
-	return connect.NewResponse(resp), err
+	resp, err := s.certificates.Challenges(req.Node)
+	return resp, err
 }

@@ -6,6 +6,8 @@ import (
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // Handler carries out a call. It passes each answer to sending, which may change it, and then sends it.
@@ -27,11 +29,11 @@ func (i Interceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		}
 		handle := func(ctx context.Context, sending func(proto.Message)) (err error) {
 			if resp, err = next(ctx, req); err == nil {
-				sending(resp.Any().(proto.Message))
+				sending(rpc.Message(resp))
 			}
 			return err
 		}
-		err = i.Check(ctx, req.Spec().Procedure, req.Header(), req.Any().(proto.Message), handle)
+		err = i.Check(ctx, req.Spec().Procedure, req.Header(), rpc.Message(req), handle)
 		return resp, err
 	}
 }

@@ -166,10 +166,7 @@ func ownsService(st *state.State, u spec.User, id string) bool {
 }
 
 // Authorize checks a call that a user makes on a node, and records it before it begins.
-func (s *Users) Authorize(
-	ctx context.Context, req *connect.Request[shoalv1.AuthorizeRequest],
-) (*connect.Response[shoalv1.AuthorizeResponse], error) {
-	r := req.Msg
+func (s *Users) Authorize(ctx context.Context, r *shoalv1.AuthorizeRequest) (*shoalv1.AuthorizeResponse, error) {
 	methods := shoalv1.File_shoal_v1_shoal_proto.Services().ByName("Node").Methods()
 	method := methods.ByName(protoreflect.Name(strings.TrimPrefix(r.Procedure, "/shoal.v1.Node/")))
 	if method == nil || r.GetActor().GetUser() == "" {
@@ -217,5 +214,5 @@ func (s *Users) Authorize(
 	if a.User.ID != "" && (audited || a.Entry.Result == spec.AuditRefused && !reports) {
 		err = cmp.Or(err, s.record(ctx, a.Entry, request))
 	}
-	return connect.NewResponse(resp), err
+	return resp, err
 }

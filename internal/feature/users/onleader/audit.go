@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/shoalnet/shoal/api"
@@ -72,16 +71,14 @@ func (s *Users) record(ctx context.Context, e spec.AuditEntry, request any) erro
 }
 
 // RecordAudit takes the entries of what happened on a node, and the results of the calls that Authorize has recorded.
-func (s *Users) RecordAudit(
-	ctx context.Context, req *connect.Request[shoalv1.RecordAuditRequest],
-) (*connect.Response[shoalv1.RecordAuditResponse], error) {
-	if len(req.Msg.Entries) > maxRecorded {
+func (s *Users) RecordAudit(ctx context.Context, req *shoalv1.RecordAuditRequest) (*shoalv1.RecordAuditResponse, error) {
+	if len(req.Entries) > maxRecorded {
 		return nil, leader.Invalid(fmt.Errorf("a node may send %d audit entries at once", maxRecorded))
 	}
 	worker, cmd := peer.CallerFrom(ctx).Kind == peer.Worker, &state.RecordAudit{}
 	err := s.h.Answer(func(st *state.State) error {
-		n, _ := st.NodeByID(req.Msg.Node)
-		for _, in := range req.Msg.Entries {
+		n, _ := st.NodeByID(req.Node)
+		for _, in := range req.Entries {
 			e := api.ToAuditEntry(in)
 			e.Node, e.At = n.Name, min(e.At, time.Now().UnixMilli())
 			if kind, _, _ := strings.Cut(e.Action, " "); e.Stack == "" {
@@ -104,18 +101,16 @@ func (s *Users) RecordAudit(
 		return nil
 	})
 	if err == nil && len(cmd.Entries) > 0 {
-		if err = s.h.Reports.Spend(ctx, req.Msg.Node); err == nil {
+		if err = s.h.Reports.Spend(ctx, req.Node); err == nil {
 			_, err = s.h.Propose(ctx, state.Command{RecordAudit: cmd})
 		}
 	}
-	return connect.NewResponse(&shoalv1.RecordAuditResponse{}), err
+	return &shoalv1.RecordAuditResponse{}, err
 }
 
 // ListAudit returns the audit log. Users other than admins get their own entries, and those of their stacks.
-func (s *Users) ListAudit(
-	ctx context.Context, req *connect.Request[shoalv1.ListAuditRequest],
-) (*connect.Response[shoalv1.ListAuditResponse], error) {
-	r, u, resp := req.Msg, leader.UserOf(ctx), &shoalv1.ListAuditResponse{}
+func (s *Users) ListAudit(ctx context.Context, r *shoalv1.ListAuditRequest) (*shoalv1.ListAuditResponse, error) {
+	u, resp := leader.UserOf(ctx), &shoalv1.ListAuditResponse{}
 	err := s.h.Answer(func(st *state.State) error {
 		if st.Level() < spec.LevelUsers {
 			return leader.TooEarly(fmt.Errorf("the audit log needs all managers at feature level %d, and the cluster is at "+
@@ -129,7 +124,7 @@ func (s *Users) ListAudit(
 		}
 		return nil
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // describe gives an entry the name and the stack of its object, which the request may have named by an ID.

@@ -39,15 +39,13 @@ type logins struct {
 func (s *Users) logins() logins { return logins{s.h.Propose, s.h.Trust, s.whereabouts} }
 
 // certify proposes a change of a user's key, and signs the key.
-func (l logins) certify(
-	ctx context.Context, c *state.ChangeUser, pub crypto.PublicKey,
-) (*connect.Response[shoalv1.Login], error) {
+func (l logins) certify(ctx context.Context, c *state.ChangeUser, pub crypto.PublicKey) (*shoalv1.Login, error) {
 	res, err := l.propose(ctx, state.Command{ChangeUser: c})
 	if err != nil {
 		return nil, err
 	}
 	out, err := l.sign(*res.User, pub)
-	return connect.NewResponse(out), err
+	return out, err
 }
 
 // sign returns what the machine with a user's key keeps.

@@ -97,32 +97,28 @@ func (s *Users) invite(u *spec.User, expiresMs int64) (string, error) {
 }
 
 // CreateUser creates a user with an invitation.
-func (s *Users) CreateUser(
-	ctx context.Context, req *connect.Request[shoalv1.CreateUserRequest],
-) (*connect.Response[shoalv1.CreateUserResponse], error) {
-	u, err := rightsOf(req.Msg.User)
+func (s *Users) CreateUser(ctx context.Context, req *shoalv1.CreateUserRequest) (*shoalv1.CreateUserResponse, error) {
+	u, err := rightsOf(req.User)
 	if err != nil {
 		return nil, err
 	}
 	u.ID, u.Created = spec.NewID(), time.Now().UnixMilli()
 	c, invitation := &state.ChangeUser{Create: u}, ""
-	if req.Msg.Credential == nil {
-		if invitation, err = s.invite(u, req.Msg.ExpiresMs); err != nil {
+	if req.Credential == nil {
+		if invitation, err = s.invite(u, req.ExpiresMs); err != nil {
 			return nil, err
 		}
 	}
-	res, login, err := s.logins().change(ctx, c, invitation, req.Msg.Credential)
+	res, login, err := s.logins().change(ctx, c, invitation, req.Credential)
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&shoalv1.CreateUserResponse{User: api.User(*res.User), Invitation: res.Note, Credential: login}), nil
+	return &shoalv1.CreateUserResponse{User: api.User(*res.User), Invitation: res.Note, Credential: login}, nil
 }
 
 // UpdateUser changes the rights or the keys of a user.
-func (s *Users) UpdateUser(
-	ctx context.Context, req *connect.Request[shoalv1.UpdateUserRequest],
-) (_ *connect.Response[shoalv1.UpdateUserResponse], err error) {
-	r, resp := req.Msg, &shoalv1.UpdateUserResponse{}
+func (s *Users) UpdateUser(ctx context.Context, r *shoalv1.UpdateUserRequest) (_ *shoalv1.UpdateUserResponse, err error) {
+	resp := &shoalv1.UpdateUserResponse{}
 	c := &state.ChangeUser{Ref: r.Ref, Version: r.Version, RemoveKeys: r.RemoveKeys, SetQuota: r.SetQuota, RemoveQuota: r.RemoveQuota}
 	if r.User != nil {
 		if c.Rights, err = rightsOf(r.User); err != nil {
@@ -141,7 +137,7 @@ func (s *Users) UpdateUser(
 		return nil, err
 	}
 	resp.User, resp.Invitation, resp.Credential = api.User(*res.User), res.Note, login
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // withUsage returns a user with what its stacks have, if it has a quota.
@@ -154,40 +150,34 @@ func withUsage(st *state.State, u spec.User) *shoalv1.User {
 }
 
 // ListUsers returns users.
-func (s *Users) ListUsers(
-	_ context.Context, req *connect.Request[shoalv1.ListUsersRequest],
-) (*connect.Response[shoalv1.ListUsersResponse], error) {
+func (s *Users) ListUsers(_ context.Context, req *shoalv1.ListUsersRequest) (*shoalv1.ListUsersResponse, error) {
 	resp := &shoalv1.ListUsersResponse{}
 	err := s.h.Answer(func(st *state.State) error {
-		users, err := leader.Pick(req.Msg.Refs, st.Users, st.User)
+		users, err := leader.Pick(req.Refs, st.Users, st.User)
 		for _, u := range users {
 			resp.Users = append(resp.Users, withUsage(st, u))
 		}
 		return err
 	})
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
 // RemoveUser removes a user.
-func (s *Users) RemoveUser(
-	ctx context.Context, req *connect.Request[shoalv1.RemoveUserRequest],
-) (*connect.Response[shoalv1.RemoveUserResponse], error) {
-	_, err := s.h.Propose(ctx, state.Command{ChangeUser: &state.ChangeUser{Ref: req.Msg.Ref, Remove: true}})
-	return connect.NewResponse(&shoalv1.RemoveUserResponse{}), err
+func (s *Users) RemoveUser(ctx context.Context, req *shoalv1.RemoveUserRequest) (*shoalv1.RemoveUserResponse, error) {
+	_, err := s.h.Propose(ctx, state.Command{ChangeUser: &state.ChangeUser{Ref: req.Ref, Remove: true}})
+	return &shoalv1.RemoveUserResponse{}, err
 }
 
 // AcceptInvitation adds a key to the user who was invited.
-func (s *Users) AcceptInvitation(
-	ctx context.Context, req *connect.Request[shoalv1.AcceptInvitationRequest],
-) (*connect.Response[shoalv1.Login], error) {
-	pub, err := peer.CheckRequest(req.Msg.Csr)
+func (s *Users) AcceptInvitation(ctx context.Context, req *shoalv1.AcceptInvitationRequest) (*shoalv1.Login, error) {
+	pub, err := peer.CheckRequest(req.Csr)
 	if err != nil {
 		return nil, leader.Invalid(err)
 	}
 	now := time.Now()
 	key := spec.UserKey{
-		ID: peer.KeyID(pub), Device: spec.AuditEntry{Object: req.Msg.Device}.Clipped().Object, Created: now.UnixMilli(),
-		End: now.Add(peer.CertificateLife).UnixMilli(), Invitation: peer.HashSecret(req.Msg.Secret),
+		ID: peer.KeyID(pub), Device: spec.AuditEntry{Object: req.Device}.Clipped().Object, Created: now.UnixMilli(),
+		End: now.Add(peer.CertificateLife).UnixMilli(), Invitation: peer.HashSecret(req.Secret),
 	}
 	var users []spec.User
 	if err := s.h.Answer(func(st *state.State) error { users = st.Users(); return nil }); err != nil {
@@ -228,10 +218,8 @@ func invited(users []spec.User, key spec.UserKey) (_ spec.User, _ *state.ChangeU
 }
 
 // RenewLogin gives the calling user another certificate for the same key.
-func (s *Users) RenewLogin(
-	ctx context.Context, req *connect.Request[shoalv1.RenewLoginRequest],
-) (*connect.Response[shoalv1.Login], error) {
-	pub, err := peer.CheckRequest(req.Msg.Csr)
+func (s *Users) RenewLogin(ctx context.Context, req *shoalv1.RenewLoginRequest) (*shoalv1.Login, error) {
+	pub, err := peer.CheckRequest(req.Csr)
 	if err != nil {
 		return nil, leader.Invalid(err)
 	}
@@ -241,7 +229,7 @@ func (s *Users) RenewLogin(
 	}
 	key := &spec.UserKey{ID: a.Actor.Key, End: time.Now().Add(peer.CertificateLife).UnixMilli()}
 	if s.h.Level() >= spec.LevelTeams {
-		if key.Outer, err = outerOf(req.Msg.OuterAddrs); err != nil {
+		if key.Outer, err = outerOf(req.OuterAddrs); err != nil {
 			return nil, err
 		}
 	}
@@ -249,14 +237,12 @@ func (s *Users) RenewLogin(
 }
 
 // ShowLogin returns the user who calls.
-func (s *Users) ShowLogin(
-	ctx context.Context, _ *connect.Request[shoalv1.ShowLoginRequest],
-) (*connect.Response[shoalv1.ShowLoginResponse], error) {
+func (s *Users) ShowLogin(ctx context.Context, _ *shoalv1.ShowLoginRequest) (*shoalv1.ShowLoginResponse, error) {
 	resp := &shoalv1.ShowLoginResponse{}
 	if u := leader.UserOf(ctx); u.ID != "" {
 		s.h.Read(func(st *state.State) { resp.User = withUsage(st, u) })
 	}
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // pageToken returns the token of a key for the page. Like the page's other tokens, it derives from the managers'
@@ -269,9 +255,7 @@ func pageToken(t *state.Trust, key string, end int64) string {
 }
 
 // ShowPageToken returns a token with which the calling user signs in to the page.
-func (s *Users) ShowPageToken(
-	ctx context.Context, _ *connect.Request[shoalv1.ShowPageTokenRequest],
-) (*connect.Response[shoalv1.ShowPageTokenResponse], error) {
+func (s *Users) ShowPageToken(ctx context.Context, _ *shoalv1.ShowPageTokenRequest) (*shoalv1.ShowPageTokenResponse, error) {
 	t, _, err := s.h.Trust()
 	if err != nil {
 		return nil, err
@@ -282,18 +266,16 @@ func (s *Users) ShowPageToken(
 	}
 	end := time.Now().Add(pageTokenLife).UnixMilli()
 	token := strings.ToUpper(pageTokenPrefix) + pageToken(t, leader.ActOf(ctx).Actor.Key, end)[len(pageTokenPrefix):]
-	return connect.NewResponse(&shoalv1.ShowPageTokenResponse{Token: token, EndMs: end}), nil
+	return &shoalv1.ShowPageTokenResponse{Token: token, EndMs: end}, nil
 }
 
 // CheckPageToken returns the user of a personal token.
-func (s *Users) CheckPageToken(
-	_ context.Context, req *connect.Request[shoalv1.CheckPageTokenRequest],
-) (*connect.Response[shoalv1.CheckPageTokenResponse], error) {
+func (s *Users) CheckPageToken(_ context.Context, req *shoalv1.CheckPageTokenRequest) (*shoalv1.CheckPageTokenResponse, error) {
 	t, _, err := s.h.Trust()
 	if err != nil {
 		return nil, err
 	}
-	token := strings.ToLower(strings.TrimSpace(req.Msg.Token))
+	token := strings.ToLower(strings.TrimSpace(req.Token))
 	key, rest, _ := strings.Cut(strings.TrimPrefix(token, pageTokenPrefix), "-")
 	rest, _, _ = strings.Cut(rest, "-")
 	end, _ := strconv.ParseInt(rest, 10, 64)
@@ -301,5 +283,5 @@ func (s *Users) CheckPageToken(
 		return nil, access.Refusal("this token is wrong or has expired: 'shoal token ui --personal' prints another")
 	}
 	u, err := s.login(access.Actor{Key: key})
-	return connect.NewResponse(&shoalv1.CheckPageTokenResponse{User: api.User(u), Key: key, EndMs: end}), err
+	return &shoalv1.CheckPageTokenResponse{User: api.User(u), Key: key, EndMs: end}, err
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
@@ -14,17 +12,15 @@ import (
 
 // Lists are the calls that a read-only API may see.
 type Lists interface {
-	ListServices(context.Context, *connect.Request[shoalv1.ListServicesRequest]) (*connect.Response[shoalv1.ListServicesResponse], error)
-	ListTasks(context.Context, *connect.Request[shoalv1.ListTasksRequest]) (*connect.Response[shoalv1.ListTasksResponse], error)
-	ListNetworks(context.Context, *connect.Request[shoalv1.ListNetworksRequest]) (*connect.Response[shoalv1.ListNetworksResponse], error)
-	ListNodes(context.Context, *connect.Request[shoalv1.ListNodesRequest]) (*connect.Response[shoalv1.ListNodesResponse], error)
+	ListServices(context.Context, *shoalv1.ListServicesRequest) (*shoalv1.ListServicesResponse, error)
+	ListTasks(context.Context, *shoalv1.ListTasksRequest) (*shoalv1.ListTasksResponse, error)
+	ListNetworks(context.Context, *shoalv1.ListNetworksRequest) (*shoalv1.ListNetworksResponse, error)
+	ListNodes(context.Context, *shoalv1.ListNodesRequest) (*shoalv1.ListNodesResponse, error)
 }
 
 // ReadView answers a container whose API is read-only.
-func (s *Users) ReadView(
-	ctx context.Context, req *connect.Request[shoalv1.ReadViewRequest],
-) (*connect.Response[shoalv1.ReadViewResponse], error) {
-	r, has := req.Msg, false
+func (s *Users) ReadView(ctx context.Context, r *shoalv1.ReadViewRequest) (*shoalv1.ReadViewResponse, error) {
+	has := false
 	if err := s.h.Answer(func(st *state.State) error {
 		t, _ := st.TaskByID(r.Task)
 		has = t.Node == r.Node && t.Spec.API == spec.APIReadOnly && !t.Status.State.Ended()
@@ -48,15 +44,15 @@ func (s *Users) ReadView(
 		resp.Nodes, err = listed(ctx, s.lists.ListNodes, list.Nodes, (*shoalv1.ListNodesResponse).GetNodes)
 	}
 	access.Hide(resp, access.Discovery, nil)
-	return connect.NewResponse(resp), err
+	return resp, err
 }
 
-func listed[Q, A, T any](ctx context.Context, call func(context.Context, *connect.Request[Q]) (*connect.Response[A], error),
+func listed[Q, A, T any](ctx context.Context, call func(context.Context, *Q) (*A, error),
 	request *Q, list func(*A) []T,
 ) ([]T, error) {
-	resp, err := call(ctx, connect.NewRequest(cmp.Or(request, new(Q))))
+	resp, err := call(ctx, cmp.Or(request, new(Q)))
 	if err != nil {
 		return nil, err
 	}
-	return list(resp.Msg), nil
+	return list(resp), nil
 }

@@ -13,9 +13,9 @@ import (
 	"connectrpc.com/connect"
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/internal/node/identity"
@@ -43,7 +43,7 @@ type Config struct {
 type Gate struct {
 	cfg      Config
 	socket   *http.Client
-	managers shoalv1connect.ControlClient
+	managers rpc.ControlClient
 	local    atomic.Pointer[http.Handler] // the API of the agent's socket
 	dockers  *lru.Cache[access.Actor, http.Handler]
 	views    chan struct{} // holds one for each question of a read-only API
@@ -53,7 +53,7 @@ type Gate struct {
 // New returns a Gate. Run starts it.
 func New(cfg Config) *Gate {
 	g := &Gate{cfg: cfg, socket: peer.UnixClient(cfg.Socket), views: make(chan struct{}, maxViews)}
-	g.managers, g.wake = shoalv1connect.NewControlClient(g.socket, "http://shoal"), make(chan struct{}, 1)
+	g.managers, g.wake = rpc.NewControlClient(g.socket, "http://shoal"), make(chan struct{}, 1)
 	g.dockers, _ = lru.New[access.Actor, http.Handler](spec.MaxUsers) // fails only for a size below 1
 	return g
 }

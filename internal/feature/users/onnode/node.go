@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/runtime"
@@ -73,11 +73,10 @@ func (c checker) begin(
 		return nil, nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
 	req := &shoalv1.AuthorizeRequest{Node: c.g.cfg.Self().NodeID, Actor: a.Wire(), Procedure: procedure, Request: body}
-	resp, err := c.g.managers.Authorize(ctx, connect.NewRequest(req))
+	verdict, err := c.g.managers.Authorize(ctx, req)
 	if err != nil {
 		return nil, nil, connect.NewError(connect.CodeOf(err), errors.New(client.Message(err)))
 	}
-	verdict := resp.Msg
 	out.entry.ID, out.entry.Action = verdict.Entry, calls.Of(procedure).Action
 	if verdict.Role != spec.RoleAdmin && calls.Of(procedure).Role == spec.RoleView {
 		own := access.Own(spec.User{}, func(id string) bool { return slices.Contains(verdict.Services, id) })

@@ -101,7 +101,7 @@ func (g *Gate) send(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	req := &shoalv1.RecordAuditRequest{Node: g.cfg.Self().NodeID, Entries: entries}
-	_, err := g.managers.RecordAudit(ctx, connect.NewRequest(req))
+	_, err := g.managers.RecordAudit(ctx, req)
 	switch connect.CodeOf(err) {
 	case connect.CodeUnavailable, connect.CodeDeadlineExceeded, connect.CodeResourceExhausted, connect.CodeCanceled:
 		return false

@@ -4,11 +4,9 @@ import (
 	"context"
 	"net/http"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -26,9 +24,9 @@ func (g *Gate) ReadOnlyDocker(t spec.Task) http.Handler {
 	v := &view{g: g, task: t.ID, own: g.As(a)}
 	c := &client.Client{
 		Socket:  g.cfg.Socket,
-		Control: viewControl{shoalv1connect.NewControlClient(refusing{}, "http://shoal"), v},
-		Node:    viewNode{shoalv1connect.NewNodeClient(refusing{}, "http://shoal"), v},
-		Local:   viewLocal{shoalv1connect.NewLocalClient(refusing{}, "http://shoal"), v},
+		Control: viewControl{rpc.NewControlClient(refusing{}, "http://shoal"), v},
+		Node:    viewNode{rpc.NewNodeClient(refusing{}, "http://shoal"), v},
+		Local:   viewLocal{rpc.NewLocalClient(refusing{}, "http://shoal"), v},
 	}
 	return g.cfg.Docker.ReadOnly(c, func(request string) { g.refuse(a, "docker request", request, errReadOnly()) })
 }
@@ -61,90 +59,71 @@ func (v *view) read(ctx context.Context, req *shoalv1.ReadViewRequest) (*shoalv1
 		return nil, ctx.Err()
 	}
 	req.Node, req.Task = v.g.cfg.Self().NodeID, v.task
-	resp, err := v.g.managers.ReadView(ctx, connect.NewRequest(req))
-	if err != nil {
-		return nil, err
-	}
-	return resp.Msg, nil
+	return v.g.managers.ReadView(ctx, req)
 }
 
 type viewControl struct {
-	shoalv1connect.ControlClient
+	rpc.ControlClient
 	*view
 }
 
-func (v viewControl) ListServices(
-	ctx context.Context, req *connect.Request[shoalv1.ListServicesRequest],
-) (*connect.Response[shoalv1.ListServicesResponse], error) {
-	resp, err := v.read(ctx, &shoalv1.ReadViewRequest{List: &shoalv1.ReadViewRequest_Services{Services: req.Msg}})
-	return connect.NewResponse(&shoalv1.ListServicesResponse{Services: resp.GetServices()}), err
+func (v viewControl) ListServices(ctx context.Context, req *shoalv1.ListServicesRequest) (*shoalv1.ListServicesResponse, error) {
+	resp, err := v.read(ctx, &shoalv1.ReadViewRequest{List: &shoalv1.ReadViewRequest_Services{Services: req}})
+	return &shoalv1.ListServicesResponse{Services: resp.GetServices()}, err
 }
 
-func (v viewControl) ListTasks(
-	ctx context.Context, req *connect.Request[shoalv1.ListTasksRequest],
-) (*connect.Response[shoalv1.ListTasksResponse], error) {
-	resp, err := v.read(ctx, &shoalv1.ReadViewRequest{List: &shoalv1.ReadViewRequest_Tasks{Tasks: req.Msg}})
-	return connect.NewResponse(&shoalv1.ListTasksResponse{Tasks: resp.GetTasks()}), err
+func (v viewControl) ListTasks(ctx context.Context, req *shoalv1.ListTasksRequest) (*shoalv1.ListTasksResponse, error) {
+	resp, err := v.read(ctx, &shoalv1.ReadViewRequest{List: &shoalv1.ReadViewRequest_Tasks{Tasks: req}})
+	return &shoalv1.ListTasksResponse{Tasks: resp.GetTasks()}, err
 }
 
-func (v viewControl) ListNetworks(
-	ctx context.Context, req *connect.Request[shoalv1.ListNetworksRequest],
-) (*connect.Response[shoalv1.ListNetworksResponse], error) {
-	resp, err := v.read(ctx, &shoalv1.ReadViewRequest{List: &shoalv1.ReadViewRequest_Networks{Networks: req.Msg}})
-	return connect.NewResponse(&shoalv1.ListNetworksResponse{Networks: resp.GetNetworks()}), err
+func (v viewControl) ListNetworks(ctx context.Context, req *shoalv1.ListNetworksRequest) (*shoalv1.ListNetworksResponse, error) {
+	resp, err := v.read(ctx, &shoalv1.ReadViewRequest{List: &shoalv1.ReadViewRequest_Networks{Networks: req}})
+	return &shoalv1.ListNetworksResponse{Networks: resp.GetNetworks()}, err
 }
 
-func (v viewControl) ListNodes(
-	ctx context.Context, req *connect.Request[shoalv1.ListNodesRequest],
-) (*connect.Response[shoalv1.ListNodesResponse], error) {
-	resp, err := v.read(ctx, &shoalv1.ReadViewRequest{List: &shoalv1.ReadViewRequest_Nodes{Nodes: req.Msg}})
-	return connect.NewResponse(&shoalv1.ListNodesResponse{Nodes: resp.GetNodes()}), err
+func (v viewControl) ListNodes(ctx context.Context, req *shoalv1.ListNodesRequest) (*shoalv1.ListNodesResponse, error) {
+	resp, err := v.read(ctx, &shoalv1.ReadViewRequest{List: &shoalv1.ReadViewRequest_Nodes{Nodes: req}})
+	return &shoalv1.ListNodesResponse{Nodes: resp.GetNodes()}, err
 }
 
 type viewNode struct {
-	shoalv1connect.NodeClient
+	rpc.NodeClient
 	*view
 }
 
-func (v viewNode) LocalTasks(
-	ctx context.Context, req *connect.Request[shoalv1.LocalTasksRequest],
-) (*connect.Response[shoalv1.LocalTasksResponse], error) {
-	if node := req.Header().Get(peer.NodeHeader); node != "" && node != v.g.cfg.Self().NodeID {
+func (v viewNode) LocalTasks(ctx context.Context, req *shoalv1.LocalTasksRequest) (*shoalv1.LocalTasksResponse, error) {
+	if node := rpc.Outgoing(ctx).Get(peer.NodeHeader); node != "" && node != v.g.cfg.Self().NodeID {
 		return nil, errReadOnly()
 	}
-	resp, err := v.own.Node.LocalTasks(ctx, connect.NewRequest(&shoalv1.LocalTasksRequest{Ref: req.Msg.Ref}))
+	resp, err := v.own.Node.LocalTasks(rpc.OnNode(ctx, ""), &shoalv1.LocalTasksRequest{Ref: req.Ref})
 	if err == nil {
-		access.Hide(resp.Msg, access.Discovery, nil)
+		access.Hide(resp, access.Discovery, nil)
 	}
 	return resp, err
 }
 
-// LocalEvents are filtered by the server.
-func (v viewNode) LocalEvents(
-	ctx context.Context, req *connect.Request[shoalv1.EventsRequest],
-) (*connect.ServerStreamForClient[shoalv1.Event], error) {
-	return v.own.Node.LocalEvents(ctx, connect.NewRequest(req.Msg))
+// LocalEvents are always those of this node. The server filters them.
+func (v viewNode) LocalEvents(ctx context.Context, req *shoalv1.EventsRequest) (rpc.ServerStreamForClient[shoalv1.Event], error) {
+	return v.own.Node.LocalEvents(rpc.OnNode(ctx, ""), req)
 }
 
 type viewLocal struct {
-	shoalv1connect.LocalClient
+	rpc.LocalClient
 	*view
 }
 
 // Info calls the node a manager, because it answers as one.
-func (v viewLocal) Info(
-	ctx context.Context, req *connect.Request[shoalv1.InfoRequest],
-) (*connect.Response[shoalv1.InfoResponse], error) {
-	resp, err := v.own.Local.Info(ctx, req)
+func (v viewLocal) Info(ctx context.Context, req *shoalv1.InfoRequest) (*shoalv1.InfoResponse, error) {
+	is, err := v.own.Local.Info(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	is := resp.Msg
 	out := &shoalv1.InfoResponse{
 		Version: is.Version, Cluster: is.Cluster, Solo: is.Solo, ClusterLevel: is.ClusterLevel, Machine: is.Machine,
 		Node: &shoalv1.NodeInfo{
 			Id: is.GetNode().GetId(), Name: is.GetNode().GetName(), Addr: is.GetNode().GetAddr(), Role: spec.RoleManager,
 		},
 	}
-	return connect.NewResponse(out), nil
+	return out, nil
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/leader"
 )
@@ -14,10 +12,7 @@ import (
 const maxLeases = 10_000
 
 // RenewLeases lets the single writers of a node start, or run on.
-func (s *Volumes) RenewLeases(
-	_ context.Context, req *connect.Request[shoalv1.RenewLeasesRequest],
-) (*connect.Response[shoalv1.RenewLeasesResponse], error) {
-	r := req.Msg
+func (s *Volumes) RenewLeases(_ context.Context, r *shoalv1.RenewLeasesRequest) (*shoalv1.RenewLeasesResponse, error) {
 	if len(r.GetRunning())+len(r.GetStarting()) > maxLeases {
 		return nil, leader.Invalid(fmt.Errorf("a node may ask for %d leases at once", maxLeases))
 	}
@@ -25,7 +20,7 @@ func (s *Volumes) RenewLeases(
 	if err != nil {
 		return nil, leader.NotLeader()
 	}
-	return connect.NewResponse(&shoalv1.RenewLeasesResponse{Granted: granted, Over: over}), nil
+	return &shoalv1.RenewLeasesResponse{Granted: granted, Over: over}, nil
 }
 
 // Begin notes the term in which leases are granted.

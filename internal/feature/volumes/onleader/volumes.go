@@ -10,10 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onleader/leases"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
@@ -108,8 +107,8 @@ func wireCopies(copies []state.VolumeCopy) (out []*shoalv1.VolumeCopy) {
 }
 
 // ListVolumes tells where the volumes are, what is being moved, and what needs attention.
-func (s *Volumes) ListVolumes(_ context.Context, req *connect.Request[shoalv1.ListVolumesRequest]) (*connect.Response[shoalv1.ListVolumesResponse], error) {
-	return leader.ReadList(s.h, req.Msg, s.List)
+func (s *Volumes) ListVolumes(_ context.Context, req *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error) {
+	return leader.ReadList(s.h, req, s.List)
 }
 
 // List is ListVolumes for a state.
@@ -142,8 +141,7 @@ func (s *Volumes) List(st *state.State, req *shoalv1.ListVolumesRequest) (*shoal
 }
 
 // MoveVolume begins or cancels the move of a volume.
-func (s *Volumes) MoveVolume(ctx context.Context, req *connect.Request[shoalv1.MoveVolumeRequest]) (*connect.Response[shoalv1.MoveVolumeResponse], error) {
-	r := req.Msg
+func (s *Volumes) MoveVolume(ctx context.Context, r *shoalv1.MoveVolumeRequest) (*shoalv1.MoveVolumeResponse, error) {
 	if err := spec.ValidateVolumeName(r.Name); err != nil {
 		return nil, leader.Invalid(err)
 	}
@@ -153,19 +151,18 @@ func (s *Volumes) MoveVolume(ctx context.Context, req *connect.Request[shoalv1.M
 	if !r.GetGiveUp() && r.Cancel != (r.To == "") {
 		return nil, leader.Invalid(errors.New("move of a volume: either name the node to move it to, or cancel the move"))
 	}
-	res, err := s.h.Propose(ctx, state.Command{MoveVolume: &state.MoveVolume{ID: leader.RequestID(r.Id, req.Header()),
+	res, err := s.h.Propose(ctx, state.Command{MoveVolume: &state.MoveVolume{ID: leader.RequestID(r.Id, rpc.Incoming(ctx)),
 		Name: r.Name, From: r.From, To: r.To, Cancel: r.Cancel, GiveUp: r.GetGiveUp(), Now: time.Now().UnixMilli()}})
 	if err != nil {
 		return nil, err
 	}
 	resp := &shoalv1.MoveVolumeResponse{}
 	s.h.Read(func(st *state.State) { resp.Move = s.moveInfo(st, *res.Move) })
-	return connect.NewResponse(resp), nil
+	return resp, nil
 }
 
 // SyncVolumes takes a node's list of volumes and the steps of its moves, and returns the moves that it has a part in.
-func (s *Volumes) SyncVolumes(ctx context.Context, req *connect.Request[shoalv1.SyncVolumesRequest]) (*connect.Response[shoalv1.SyncVolumesResponse], error) {
-	r := req.Msg
+func (s *Volumes) SyncVolumes(ctx context.Context, r *shoalv1.SyncVolumesRequest) (*shoalv1.SyncVolumesResponse, error) {
 	if err := s.reportVolumes(ctx, r); err != nil {
 		return nil, err
 	}
@@ -194,7 +191,7 @@ func (s *Volumes) SyncVolumes(ctx context.Context, req *connect.Request[shoalv1.
 			return nil
 		})
 		if err != nil || !wait {
-			return connect.NewResponse(resp), err
+			return resp, err
 		}
 		select {
 		case <-ctx.Done():

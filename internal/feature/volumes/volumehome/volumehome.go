@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -22,15 +20,15 @@ type Places struct {
 }
 
 // Find asks a node, which may be a worker, where volumes are.
-func Find(ctx context.Context, node shoalv1connect.NodeClient, names ...string) (Places, error) {
+func Find(ctx context.Context, node rpc.NodeClient, names ...string) (Places, error) {
 	if len(names) == 0 {
 		return Places{}, nil
 	}
-	resp, err := node.VolumeList(ctx, connect.NewRequest(&shoalv1.VolumeListRequest{Locate: names}))
+	resp, err := node.VolumeList(ctx, &shoalv1.VolumeListRequest{Locate: names})
 	if err != nil {
 		return Places{}, err
 	}
-	return Places{resp.Msg.GetNode(), resp.Msg.GetUnanswered(), resp.Msg.GetLocated()}, nil
+	return Places{resp.GetNode(), resp.GetUnanswered(), resp.GetLocated()}, nil
 }
 
 func (p Places) where(name string, ok func(*shoalv1.VolumeCopy) bool) []*shoalv1.VolumeCopy {

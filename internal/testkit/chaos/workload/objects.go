@@ -7,7 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/testkit/chaos/history"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -82,19 +82,19 @@ var configs = kind{
 	changes: map[history.Verb]change{
 		history.Create: func(ctx context.Context, c *client.Client, name, value string, _ reading) error {
 			b := &shoalv1.Blob{Kind: config, Name: name, Labels: map[string]string{label: value}, Data: []byte(value)}
-			_, err := c.Control.CreateBlob(ctx, connect.NewRequest(&shoalv1.CreateBlobRequest{Blob: b}))
+			_, err := c.Control.CreateBlob(ctx, &shoalv1.CreateBlobRequest{Blob: b})
 			return err
 		},
 		history.Update: func(ctx context.Context, c *client.Client, name, value string, _ reading) error {
 			req := &shoalv1.UpdateBlobRequest{Kind: config, Ref: name, Labels: map[string]string{label: value}}
-			_, err := c.Control.UpdateBlob(ctx, connect.NewRequest(req))
+			_, err := c.Control.UpdateBlob(ctx, req)
 			return err
 		},
 		history.Remove: func(ctx context.Context, c *client.Client, name, _ string, _ reading) error {
 			found, err := c.Blobs(ctx, spec.KindConfig, name)
 			if err == nil {
 				req := &shoalv1.RemoveBlobRequest{Kind: config, Ref: found[0].GetId()}
-				_, err = c.Control.RemoveBlob(ctx, connect.NewRequest(req))
+				_, err = c.Control.RemoveBlob(ctx, req)
 			}
 			return err
 		},
@@ -120,7 +120,7 @@ var networks = kind{
 			found, _, err := c.Networks(ctx, name)
 			if err == nil {
 				req := &shoalv1.RemoveNetworkRequest{Ref: found[0].GetId()}
-				_, err = c.Control.RemoveNetwork(ctx, connect.NewRequest(req))
+				_, err = c.Control.RemoveNetwork(ctx, req)
 			}
 			return err
 		},
@@ -141,7 +141,7 @@ func nodeLabels(id string) kind {
 		if value == "" {
 			req = &shoalv1.UpdateNodeRequest{Ref: id, RemoveLabels: []string{name}}
 		}
-		_, err := c.Control.UpdateNode(ctx, connect.NewRequest(req))
+		_, err := c.Control.UpdateNode(ctx, req)
 		return refusal(err)
 	}
 	read := func(ctx context.Context, c *client.Client, name string) (reading, error) {

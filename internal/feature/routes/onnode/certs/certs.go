@@ -13,8 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/node/assignment"
@@ -29,12 +27,12 @@ const (
 
 // Managers are the calls that a Keeper makes to the leader.
 type Managers interface {
-	ProxyCertificates(context.Context, *connect.Request[shoalv1.ProxyCertificatesRequest]) (
-		*connect.Response[shoalv1.ProxyCertificatesResponse], error)
-	ProxyChallenges(context.Context, *connect.Request[shoalv1.ProxyChallengesRequest]) (
-		*connect.Response[shoalv1.ProxyChallengesResponse], error)
-	ListRoutes(context.Context, *connect.Request[shoalv1.ListRoutesRequest]) (
-		*connect.Response[shoalv1.ListRoutesResponse], error)
+	ProxyCertificates(context.Context, *shoalv1.ProxyCertificatesRequest) (
+		*shoalv1.ProxyCertificatesResponse, error)
+	ProxyChallenges(context.Context, *shoalv1.ProxyChallengesRequest) (
+		*shoalv1.ProxyChallengesResponse, error)
+	ListRoutes(context.Context, *shoalv1.ListRoutesRequest) (
+		*shoalv1.ListRoutesResponse, error)
 }
 
 // Config is what a Keeper needs.
@@ -161,13 +159,13 @@ func (k *Keeper) fetch(ctx context.Context) (*shoalv1.ProxyCertificatesResponse,
 			}
 		}
 	})
-	resp, err := k.cfg.Managers.ProxyCertificates(ctx, connect.NewRequest(&shoalv1.ProxyCertificatesRequest{
+	resp, err := k.cfg.Managers.ProxyCertificates(ctx, &shoalv1.ProxyCertificatesRequest{
 		Node: k.cfg.Node, Since: k.index, Serving: k.cfg.Serving(),
-	}))
+	})
 	if err != nil {
 		return nil, err
 	}
-	return resp.Msg, nil
+	return resp, nil
 }
 
 // take applies an answer, and saves what has changed.

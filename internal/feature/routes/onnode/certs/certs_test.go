@@ -12,8 +12,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/dataplane"
@@ -52,26 +50,24 @@ func (n *node) assign(constraints ...string) {
 	}})
 }
 
-func (n *node) ProxyCertificates(ctx context.Context, req *connect.Request[shoalv1.ProxyCertificatesRequest],
-) (*connect.Response[answer], error) {
+func (n *node) ProxyCertificates(ctx context.Context, req *shoalv1.ProxyCertificatesRequest) (*answer, error) {
 	n.calls.Add(1)
-	n.since.Store(req.Msg.Since)
+	n.since.Store(req.Since)
 	select {
 	case a := <-n.answers:
-		return connect.NewResponse(a), nil
+		return a, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-func (n *node) ProxyChallenges(context.Context, *connect.Request[shoalv1.ProxyChallengesRequest],
-) (*connect.Response[shoalv1.ProxyChallengesResponse], error) {
+func (n *node) ProxyChallenges(context.Context, *shoalv1.ProxyChallengesRequest) (*shoalv1.ProxyChallengesResponse, error) {
 	if n.calls.Add(1); n.down.Load() {
 		return nil, errors.New("no leader")
 	}
-	return connect.NewResponse(&shoalv1.ProxyChallengesResponse{
+	return &shoalv1.ProxyChallengesResponse{
 		Challenges: []*shoalv1.ProxyChallengesResponse_Challenge{{Host: "a.test", Token: "token", KeyAuthorization: "yes"}},
-	}), nil
+	}, nil
 }
 
 func (n *node) keeper(t *testing.T) *Keeper {

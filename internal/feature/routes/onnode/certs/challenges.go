@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 )
@@ -41,9 +39,9 @@ func (k *Keeper) Answer(ctx context.Context, host, token string) (keyAuthorizati
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout) // others wait for it, too
 		defer cancel()
 		c.asked = time.Now()
-		req := connect.NewRequest(&shoalv1.ProxyChallengesRequest{Node: k.cfg.Node})
+		req := &shoalv1.ProxyChallengesRequest{Node: k.cfg.Node}
 		if resp, err := k.cfg.Managers.ProxyChallenges(ctx, req); err == nil { // otherwise the known ones may still be open
-			c.open = resp.Msg.Challenges
+			c.open = resp.Challenges
 		}
 	}
 	i := slices.IndexFunc(c.open, func(x *shoalv1.ProxyChallengesResponse_Challenge) bool {

@@ -6,10 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
@@ -40,8 +38,8 @@ func (k *Keeper) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 	if n.Cluster().HasAll {
 		ctx, cancel := context.WithTimeout(ctx, listTimeout)
 		defer cancel()
-		if resp, err := k.cfg.Managers.ListRoutes(ctx, connect.NewRequest(&shoalv1.ListRoutesRequest{})); err == nil {
-			r.Add("https", summarize(clusterFindings(resp.Msg.Routes))...)
+		if resp, err := k.cfg.Managers.ListRoutes(ctx, &shoalv1.ListRoutesRequest{}); err == nil {
+			r.Add("https", summarize(clusterFindings(resp.Routes))...)
 			return
 		}
 	}

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
@@ -66,9 +64,9 @@ func (m *Mover) Ask(ctx context.Context, locate []string, needs bool) ([]*shoalv
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	req := &shoalv1.SyncVolumesRequest{Node: m.cfg.Node, Locate: locate, Needs: needs}
-	resp, err := m.cfg.Managers.SyncVolumes(ctx, connect.NewRequest(req))
+	resp, err := m.cfg.Managers.SyncVolumes(ctx, req)
 	if err != nil {
 		return nil, nil, err
 	}
-	return resp.Msg.GetLocated(), resp.Msg.GetNeeded(), nil
+	return resp.GetLocated(), resp.GetNeeded(), nil
 }

@@ -18,8 +18,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/api/shoal/v1/shoalv1connect"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/runtime/volume"
@@ -35,7 +35,7 @@ const (
 
 // Managers is the call that a Mover makes to the leader.
 type Managers interface {
-	SyncVolumes(context.Context, *connect.Request[shoalv1.SyncVolumesRequest]) (*connect.Response[shoalv1.SyncVolumesResponse], error)
+	SyncVolumes(context.Context, *shoalv1.SyncVolumesRequest) (*shoalv1.SyncVolumesResponse, error)
 }
 
 // Config is what a Mover needs of its node.
@@ -44,7 +44,7 @@ type Config struct {
 	Store    *volume.Store
 	Managers Managers
 	// Dial returns a client of another node, by its ID.
-	Dial func(node string) shoalv1connect.NodeClient
+	Dial func(node string) rpc.NodeClient
 	// Users names the containers that have a volume. With running, it leaves out those that have ended.
 	Users func(ctx context.Context, name string, running bool) ([]string, error)
 	// Pull gets an image onto the node, as a task with these settings would.
@@ -224,11 +224,7 @@ func (m *Mover) call(ctx context.Context, req *shoalv1.SyncVolumesRequest) (*sho
 			}
 		})
 	}
-	resp, err := m.cfg.Managers.SyncVolumes(ctx, connect.NewRequest(req))
-	if err != nil {
-		return nil, err
-	}
-	return resp.Msg, nil
+	return m.cfg.Managers.SyncVolumes(ctx, req)
 }
 
 func (m *Mover) answered(asked int, resp *shoalv1.SyncVolumesResponse) {

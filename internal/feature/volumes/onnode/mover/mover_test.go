@@ -20,10 +20,10 @@ type hasty struct {
 	calls int
 }
 
-func (h *hasty) SyncVolumes(context.Context, *connect.Request[shoalv1.SyncVolumesRequest]) (*connect.Response[shoalv1.SyncVolumesResponse], error) {
+func (h *hasty) SyncVolumes(context.Context, *shoalv1.SyncVolumesRequest) (*shoalv1.SyncVolumesResponse, error) {
 	h.calls++
 	time.Sleep(time.Millisecond)
-	return connect.NewResponse(&shoalv1.SyncVolumesResponse{Index: 1, Changed: 2}), h.err
+	return &shoalv1.SyncVolumesResponse{Index: 1, Changed: 2}, h.err
 }
 
 func TestTheSameCallIsNotRepeatedAtOnce(t *testing.T) {

@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/node/wake"
 	"github.com/shoalnet/shoal/runtime"
@@ -29,8 +27,8 @@ var errLater = errors.New("after a recovery, a replica of the lost managers may 
 
 // Managers is what a Renewer needs of the leader.
 type Managers interface {
-	RenewLeases(context.Context, *connect.Request[shoalv1.RenewLeasesRequest],
-	) (*connect.Response[shoalv1.RenewLeasesResponse], error)
+	RenewLeases(context.Context, *shoalv1.RenewLeasesRequest,
+	) (*shoalv1.RenewLeasesResponse, error)
 }
 
 // Config is what a Renewer needs.
@@ -84,11 +82,11 @@ func (r *Renewer) ask(
 	ctx, cancel := context.WithTimeout(ctx, patience(l))
 	defer cancel()
 	req.Node, from = r.cfg.Node, runtime.Uptime() // before the request, however late the answer is
-	resp, err := r.cfg.Managers.RenewLeases(ctx, connect.NewRequest(req))
+	resp, err := r.cfg.Managers.RenewLeases(ctx, req)
 	if err != nil {
 		return nil, 0, err
 	}
-	return resp.Msg, from, nil
+	return resp, from, nil
 }
 
 func (r *Renewer) pass(ctx context.Context, task string, l spec.Lease, from time.Duration) error {

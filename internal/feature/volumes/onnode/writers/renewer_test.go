@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -20,11 +18,10 @@ type slowLeader struct {
 	passed  map[string]time.Duration
 }
 
-func (l *slowLeader) RenewLeases(context.Context, *connect.Request[shoalv1.RenewLeasesRequest],
-) (*connect.Response[shoalv1.RenewLeasesResponse], error) {
+func (l *slowLeader) RenewLeases(context.Context, *shoalv1.RenewLeasesRequest) (*shoalv1.RenewLeasesResponse, error) {
 	l.arrived = runtime.Uptime()
 	time.Sleep(time.Millisecond)
-	return connect.NewResponse(l.answer), nil
+	return l.answer, nil
 }
 
 func (l *slowLeader) RenewLease(_ context.Context, id string, from time.Duration) error {

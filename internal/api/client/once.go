@@ -1,0 +1,46 @@
+package client
+
+import (
+	"context"
+	"crypto/rand"
+	"time"
+
+	"connectrpc.com/connect"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/feature/users/calls"
+	"github.com/shoalnet/shoal/peer"
+)
+
+// All tries of a change have the same ID. The managers carry out the first that reaches them, and give the others its
+// answer. Managers below calls.OnceLevel ignore the ID.
+
+type onceKey struct{}
+
+// oneChange returns a context in which calls with the same request are tries of one change. Its caller repeats them.
+func oneChange(ctx context.Context) context.Context {
+	return context.WithValue(ctx, onceKey{}, rand.Text())
+}
+
+// identify gives a request its ID. It reports whether that is the ID of oneChange.
+func identify(ctx context.Context, req connect.AnyRequest) (callerRepeats bool) {
+	id, callerRepeats := ctx.Value(onceKey{}).(string)
+	if !callerRepeats {
+		id = rand.Text()
+	}
+	req.Header().Set(peer.OnceHeader, id)
+	return callerRepeats
+}
+
+// forgotten reports whether the managers may forget a change that was first sent at a time before another try arrives.
+// It goes by the wall clock, because the other one stands still while a laptop sleeps.
+func forgotten(sent time.Time) bool {
+	return time.Since(sent.Round(0)) > calls.RememberedFor-2*patience
+}
+
+// remembers reports whether the managers remember the IDs of changes.
+func remembers(ctx context.Context, agent rpc.LocalClient) bool {
+	info, err := agent.Info(ctx, &shoalv1.InfoRequest{})
+	return err == nil && info.GetClusterLevel() >= calls.OnceLevel
+}
