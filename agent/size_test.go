@@ -9,7 +9,7 @@ import (
 // TestPackageStaysSmall keeps new features out of the central types. Don't raise its limits for a feature.
 func TestPackageStaysSmall(t *testing.T) {
 	sizetest.Check(t, sizetest.Limits{
-		Lines: 3000,
+		Branches: 390,
 		Types: []sizetest.Type{
 			{Name: "member", Methods: 34},
 			{Name: "Config", Fields: 70},

@@ -9,7 +9,7 @@ import (
 // TestPackageStaysSmall keeps new features out of the central types.
 func TestPackageStaysSmall(t *testing.T) {
 	sizetest.Check(t, sizetest.Limits{
-		Lines: 18700,
+		Branches: 5050,
 		Types: []sizetest.Type{
 			{Name: "State", Methods: 338, Fields: 50, Wrappers: []string{"upgrade"}},
 			{Name: "planner", Methods: 122, Fields: 14},
@@ -24,10 +24,6 @@ func TestPackageStaysSmall(t *testing.T) {
 			{What: "methods of State", By: 2, Why: "the mesh's accessor and command"},
 			{What: "methods of State", By: 4, Why: "the wrappers nameScopes and upgrade count"},
 			{What: "methods of State", By: 2, Why: "the query of services to rebalance"},
-			{What: "lines", By: 10, Why: "the cluster's switch of plain TCP"},
-			{What: "lines", By: 470, Why: "the nodes' addresses, parked addresses, and the nodes that connect to backends"},
-			{What: "lines", By: 30, Why: "lost guards in a forecast, hosts below a wildcard, and the checks of level 23"},
-			{What: "lines", By: 210, Why: "names that belong to nodes, and services that follow a removed one"},
 			{What: "methods of State", By: 3, Why: "the accessor of the nodes' addresses, and what these and backends need of the state"},
 			{What: "fields of State", By: 1, Why: "the nodes' addresses"},
 			{What: "fields of State", By: 1, Why: "single writers"},

@@ -16,15 +16,16 @@ import (
 // Limits are those of one package, without its tests. A limit of 0 isn't checked. Its number only goes down: a
 // limit grows by a Raise.
 type Limits struct {
-	Lines  int
-	Types  []Type
-	Raises []Raise
-	Advice string // what to do instead of raising a limit
+	// Branches counts each if, loop, case, && and ||. A limit of lines would reward dense code.
+	Branches int
+	Types    []Type
+	Raises   []Raise
+	Advice   string // what to do instead of raising a limit
 }
 
 // A Raise adds to a limit, and says what for.
 type Raise struct {
-	What string // as the test names it: "lines", "methods of State"
+	What string // as the test names it: "branches", "methods of State"
 	By   int
 	Why  string
 }
@@ -61,7 +62,7 @@ func Check(t testing.TB, l Limits) {
 			t.Errorf("the package has %d %s, and may have %d: %s", has, what, most, l.Advice)
 		}
 	}
-	check("lines", s.lines, l.Lines)
+	check("branches", s.branches, l.Branches)
 	for _, c := range l.Types {
 		check("methods of "+c.Name, s.methods[c.Name], c.Methods)
 		check("fields of "+c.Name, s.fields[c.Name], c.Fields)
@@ -72,7 +73,7 @@ func Check(t testing.TB, l Limits) {
 }
 
 type size struct {
-	lines           int
+	branches        int
 	methods, fields map[string]int // by type
 }
 
@@ -93,12 +94,11 @@ func measure(central []Type) (size, error) {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}
-		fset := token.NewFileSet()
-		f, err := parser.ParseFile(fset, name, nil, parser.SkipObjectResolution)
+		f, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
 		if err != nil {
 			return s, err
 		}
-		s.lines += fset.File(f.Pos()).LineCount()
+		s.branches += branches(f)
 		ast.Inspect(f, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.FuncDecl:
@@ -119,6 +119,27 @@ func measure(central []Type) (size, error) {
 		s.methods[owner(fn, owners)]++
 	}
 	return s, nil
+}
+
+// branches counts the places in a file at which the program chooses between two ways.
+func branches(f *ast.File) (count int) {
+	for n := range ast.Preorder(f) {
+		chooses := false
+		switch n := n.(type) {
+		case *ast.IfStmt, *ast.ForStmt, *ast.RangeStmt:
+			chooses = true
+		case *ast.CaseClause:
+			chooses = n.List != nil
+		case *ast.CommClause:
+			chooses = n.Comm != nil
+		case *ast.BinaryExpr:
+			chooses = n.Op == token.LAND || n.Op == token.LOR
+		}
+		if chooses {
+			count++
+		}
+	}
+	return count
 }
 
 func typeName(e ast.Expr) string { return strings.TrimPrefix(types.ExprString(e), "*") }
