@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -113,6 +114,39 @@ func TestTimersFollowDelays(t *testing.T) {
 		c.kill(3)
 		if took := allSay(c, 3, "suspect"); took > 800*time.Millisecond {
 			t.Errorf("suspect after %s: the timers have not shrunk", took)
+		}
+	})
+}
+
+// TestLateRoundIsExcusedOnce: after a stall the answers may be waiting, so a late round counts no miss. The next round
+// counts in any case, or a node that is always late would never suspect another.
+func TestLateRoundIsExcusedOnce(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, Tuning{})
+		c.grow(2)
+		n := c.node(1)
+		c.kill(2)
+		synctest.Wait()
+		// The clock stands still from here on, so the node's own loop has no round between these.
+		now := time.Now()
+		round := func(late bool) (misses uint64) {
+			before := n.stats.pingsLost.Load()
+			now = now.Add(time.Second)
+			n.detector.round(now, late)
+			return n.stats.pingsLost.Load() - before
+		}
+		round(false)
+		if misses := round(true); misses != 0 {
+			t.Errorf("a late round has counted %d misses", misses)
+		}
+		if round(true) == 0 {
+			t.Error("the second late round in a row has counted no miss")
+		}
+		for range 2 * n.tune.SuspectAfter {
+			round(true)
+		}
+		if got := liveness(n, 2); got != "suspect" {
+			t.Errorf("a silent node is %s after many late rounds, want suspect", got)
 		}
 	})
 }

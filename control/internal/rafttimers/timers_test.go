@@ -27,6 +27,7 @@ type manager struct {
 	keeper *Keeper
 	port   atomic.Int32 // an Answer
 	stall  atomic.Int64 // each call of or to it takes so long
+	stop   func()       // ends the loop of the keeper
 }
 
 type cluster struct {
@@ -72,7 +73,9 @@ func run(t *testing.T, quiet bool, test func(*testing.T, *cluster)) {
 				m.Connect(other.LocalAddr(), other.InmemTransport)
 			}
 			m.start(t, servers, quiet)
-			wg.Go(func() { m.keeper.Run(ctx, m.raft) })
+			keeping, stop := context.WithCancel(ctx)
+			m.stop = stop
+			wg.Go(func() { m.keeper.Run(keeping, m.raft) })
 		}
 		defer func() {
 			cancel()
@@ -210,6 +213,32 @@ func TestLeaderIsReplaced(t *testing.T) {
 			took := until(t, func() bool { return c.leader() != nil && c.leader() != old })
 			if took > most || answer == Open && took < patience-quietBeat/5 {
 				t.Errorf("port %d: a new leader after %s", answer, took)
+			}
+		})
+	}
+}
+
+// TestStalledFollowerBlamesNobody: the leader's heartbeats and its port's answers may be waiting for the follower's own
+// process. So only the looks that come on time count against the leader.
+func TestStalledFollowerBlamesNobody(t *testing.T) {
+	const stall = 3 * time.Second
+	for late, blames := range map[time.Duration]bool{stall: false, lookEvery + time.Millisecond: false, lookEvery: true, 0: true} {
+		run(t, true, func(t *testing.T, c *cluster) {
+			m := c.all[0]
+			if m == c.leader() {
+				m = c.all[1]
+			}
+			m.stop()
+			c.cut(m, Silent)
+			time.Sleep(stall)
+			w := watch{Keeper: m.keeper, raft: m.raft, ports: map[raft.ServerID]*port{}}
+			for range knockMisses {
+				if !w.look(t.Context(), late) {
+					t.Errorf("%s late: the follower has no doubt, so its next look comes late too", late)
+				}
+			}
+			if got := m.raft.ReloadableConfig().HeartbeatTimeout; (got < quietBeat) != blames {
+				t.Errorf("%s late: the follower waits %s for its leader, want a short time: %v", late, got, blames)
 			}
 		})
 	}
