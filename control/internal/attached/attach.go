@@ -42,13 +42,15 @@ func New(h *leader.Host, tasks *services.Services, nets *networks.Networks) *Con
 
 // Limits of what a node attaches, which all managers store.
 const (
-	maxAttached  = 4096 // containers of a node
 	maxAliases   = 64   // of a container on a network
 	maxPorts     = 1024 // published by a container
 	maxResolvers = 3    // of a container; more are ignored, as in resolv.conf(5)
 	attachRate   = 100  // changes of a node a second
 	attachBurst  = 2000
 )
+
+// maxAttached limits the containers of a node. A test lowers it, because so many take seconds to attach.
+var maxAttached = 4096
 
 // ChangeAttached creates, changes or removes an attached container of the calling node. The caller
 // may be a worker, so each command is built here, from the fields that attaching needs.
