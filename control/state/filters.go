@@ -15,6 +15,7 @@ import (
 // that does. A new rule is one more entry. What a node must be, whatever runs on it, is a rule in fit.go instead.
 var filters = []filter{
 	{
+		// This filter only calls sv.only. The rule is pickFor in volumeplace.go, which sets sv.only from a slot's volumes.
 		name:    "data",
 		applies: func(sv *servicePlan) bool { return sv.only != nil },
 		bars:    func(c candidate) bool { return !c.sv.only(c.i) },

@@ -15,6 +15,9 @@
 // Elsewhere: spec/volume*.go, spec/writer.go, control/state/volume*.go, control/state/writers.go, runtime/volume,
 // cmd/shoal/internal/volumecmd, integration/volume*_test.go, integration/data*_test.go.
 //
+// In control/state, start with volumes.go. pickFor in volumeplace.go decides which nodes may take a replica with data.
+// The filter "data" in filters.go only applies that decision.
+//
 // Feature level: 8, 10, 14 and 22.
 //
 // Manual: docs/guides/volumes.md, docs/operate/backup.md.
