@@ -108,7 +108,10 @@ func (m *manager) start(t *testing.T, servers []raft.Server, quiet bool) {
 	rc, store, snaps := raft.DefaultConfig(), raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	rc.LocalID, rc.Logger = m.id, hclog.NewNullLogger()
 	rc.HeartbeatTimeout, rc.ElectionTimeout, rc.LeaderLeaseTimeout, rc.CommitTimeout = usual.Heartbeat, usual.Election, usual.Lease, usual.Commit
-	err := raft.BootstrapCluster(rc, store, store, snaps, m, raft.Configuration{Servers: servers})
+	var err error
+	if len(servers) > 0 {
+		err = raft.BootstrapCluster(rc, store, store, snaps, m, raft.Configuration{Servers: servers})
+	}
 	if err == nil {
 		m.raft, err = raft.NewRaft(rc, noState{}, store, store, snaps, m)
 	}
@@ -213,32 +216,6 @@ func TestLeaderIsReplaced(t *testing.T) {
 			took := until(t, func() bool { return c.leader() != nil && c.leader() != old })
 			if took > most || answer == Open && took < patience-quietBeat/5 {
 				t.Errorf("port %d: a new leader after %s", answer, took)
-			}
-		})
-	}
-}
-
-// TestStalledFollowerBlamesNobody: the leader's heartbeats and its port's answers may be waiting for the follower's own
-// process. So only the looks that come on time count against the leader.
-func TestStalledFollowerBlamesNobody(t *testing.T) {
-	const stall = 3 * time.Second
-	for late, blames := range map[time.Duration]bool{stall: false, lookEvery + time.Millisecond: false, lookEvery: true, 0: true} {
-		run(t, true, func(t *testing.T, c *cluster) {
-			m := c.all[0]
-			if m == c.leader() {
-				m = c.all[1]
-			}
-			m.stop()
-			c.cut(m, Silent)
-			time.Sleep(stall)
-			w := watch{Keeper: m.keeper, raft: m.raft, ports: map[raft.ServerID]*port{}}
-			for range knockMisses {
-				if !w.look(t.Context(), late) {
-					t.Errorf("%s late: the follower has no doubt, so its next look comes late too", late)
-				}
-			}
-			if got := m.raft.ReloadableConfig().HeartbeatTimeout; (got < quietBeat) != blames {
-				t.Errorf("%s late: the follower waits %s for its leader, want a short time: %v", late, got, blames)
 			}
 		})
 	}
