@@ -98,7 +98,8 @@ func TestWorkerAttaches(t *testing.T) {
 	}
 	for _, want := range []string{"10.77.0.6", "10.77.0.5", "10.77.0.6"} { // all others are taken
 		got, err := worker.OfferAddress(ctx, &shoalv1.OfferAddressRequest{Node: w.node.ID, Network: "app", Subnet: "10.77.0.0/29"})
-		if must(nil, err); got.GetAddr() != want {
+		must(nil, err)
+		if got.GetAddr() != want {
 			t.Errorf("offered %v, want %s", got, want)
 		}
 	}

@@ -54,7 +54,8 @@ func (s *clusterCalls) UpdateCluster(ctx context.Context, req *shoalv1.UpdateClu
 		TaskHistory: in.TaskHistory, SnapshotEntries: in.GetSnapshotEntries(), TrailingEntries: in.GetTrailingEntries(),
 		Docker: in.GetDocker(), Updated: time.Now().UnixMilli(),
 	}}
-	if cmd.PlainTCP = req.PlainTcp; req.MeshIsolation != nil {
+	cmd.PlainTCP = req.PlainTcp
+	if req.MeshIsolation != nil {
 		cmd.MeshIsolation = map[bool]string{true: spec.IsolationOn, false: spec.IsolationOff}[req.GetMeshIsolation()]
 	}
 	_, err := s.h.Propose(ctx, state.Command{UpdateCluster: cmd})

@@ -129,7 +129,8 @@ func (p *plan) pin(ctx context.Context, c *client.Client, svc *shoalv1.Service, 
 		p.Warnings = append(p.Warnings, "The image can't be looked up, so it may not exist or differ between nodes: "+prose.Short(client.Message(err)))
 		return image
 	}
-	if p.Image = resp.Ref; c.KeepsImage(ctx, svc, resp) {
+	p.Image = resp.Ref
+	if c.KeepsImage(ctx, svc, resp) {
 		p.Image = svc.Spec.Task.Container.Image
 		p.Warnings = append(p.Warnings, "The image can't be looked up, so the service keeps the one that it has: "+prose.Short(resp.RegistryError))
 	} else if why := resp.GetRegistryError(); why != "" {

@@ -55,7 +55,8 @@ func (s *Server) readLogin(ctx context.Context) (struct{}, time.Duration, error)
 	if err != nil {
 		return struct{}{}, alive, nil
 	}
-	if s.user.Store(resp.GetUser()); resp.GetUser() == nil {
+	s.user.Store(resp.GetUser())
+	if resp.GetUser() == nil {
 		return struct{}{}, sessionLife, nil // a node's socket stays one
 	}
 	return struct{}{}, recheckUser, nil

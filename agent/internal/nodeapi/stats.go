@@ -47,7 +47,8 @@ func (a *Server) Stats(ctx context.Context, req *shoalv1.StatsRequest) (*shoalv1
 			cpu := uint64(u.CPU)
 			s.CpuNs, s.Memory, s.MemoryLimit, s.Pids, s.PidsLimit, s.ReadBytes, s.WriteBytes = &cpu, &u.Memory, u.MemoryLimit, &u.Pids, u.PidsLimit, u.ReadBytes, u.WriteBytes
 			s.CpuPeriods, s.ThrottledPeriods, s.ThrottledNs = u.Periods, u.ThrottledPeriods, uint64(u.Throttled)
-			if s.UserNs, s.KernelNs = uint64(u.User), uint64(u.Kernel); len(req.Tasks) == 1 { // it would swell a list
+			s.UserNs, s.KernelNs = uint64(u.User), uint64(u.Kernel)
+			if len(req.Tasks) == 1 { // it would swell a list
 				s.MemoryStat = cgroup.Keyed(u.MemoryStat)
 			}
 		}

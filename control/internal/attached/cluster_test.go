@@ -198,16 +198,15 @@ func taken(text string) answer     { return answer{connect.CodeAlreadyExists, te
 func exhausted(text string) answer { return answer{connect.CodeResourceExhausted, text} }
 
 // ask calls a handler and checks its answer, and that a refused call has changed nothing. It returns nil for a refusal.
-// No other function of the tests knows the handlers' form.
-func ask[Q, A any](c *cluster, want answer, handler func(context.Context, *connect.Request[Q]) (*connect.Response[A], error), r *Q) *A {
+func ask[Q, A any](c *cluster, want answer, handler func(context.Context, *Q) (*A, error), r *Q) *A {
 	c.t.Helper()
 	before := c.applied
-	resp, err := handler(c.t.Context(), connect.NewRequest(r))
+	resp, err := handler(c.t.Context(), r)
 	switch {
 	case want == allowed && err != nil:
 		c.t.Fatalf("the call was refused: %v", err)
 	case want == allowed:
-		return resp.Msg
+		return resp
 	case err == nil || connect.CodeOf(err) != want.code || !strings.Contains(err.Error(), want.text):
 		c.t.Fatalf("got %v, want %s with %q", err, want.code, want.text)
 	case c.applied != before:

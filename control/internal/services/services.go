@@ -76,20 +76,25 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 		n := int(*req.Replicas)
 		cmd.Replicas = &n
 	}
-	if cmd.Rollback = req.Rollback; cmd.Rollback && (cmd.Spec != nil || cmd.Replicas != nil) {
+	cmd.Rollback = req.Rollback
+	if cmd.Rollback && (cmd.Spec != nil || cmd.Replicas != nil) {
 		return nil, leader.Invalid(errors.New("rollback of a service can't be combined with a new spec or replicas"))
 	}
-	if cmd.Rebalance = req.Rebalance; cmd.Rebalance && (cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback) {
+	cmd.Rebalance = req.Rebalance
+	if cmd.Rebalance && (cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback) {
 		return nil, leader.Invalid(errors.New("rebalancing a service can't be combined with another change"))
 	}
-	if cmd.Canary = api.ToCanaryRequest(req.Canary); cmd.Canary != nil && (cmd.Rollback || cmd.Rebalance) {
+	cmd.Canary = api.ToCanaryRequest(req.Canary)
+	if cmd.Canary != nil && (cmd.Rollback || cmd.Rebalance) {
 		return nil, leader.Invalid(errors.New("a canary can't be combined with a rollback or with rebalancing"))
 	}
 	changes := cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback || cmd.Rebalance || cmd.Canary != nil
-	if cmd.Promote = req.Promote; cmd.Promote && changes {
+	cmd.Promote = req.Promote
+	if cmd.Promote && changes {
 		return nil, leader.Invalid(errors.New("promoting a canary can't be combined with another change"))
 	}
-	if cmd.Rules = req.GetRules(); cmd.Rules != "" && (changes || cmd.Promote) {
+	cmd.Rules = req.GetRules()
+	if cmd.Rules != "" && (changes || cmd.Promote) {
 		return nil, leader.Invalid(errors.New("the choice of a service's rules can't be combined with another change"))
 	}
 	if !changes && !cmd.Promote && cmd.Rules == "" {

@@ -9,12 +9,13 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/peer"
 )
 
 // All tries of a change have the same ID. The managers carry out the first that reaches them, and give the others its
-// answer. Managers below calls.OnceLevel ignore the ID.
+// answer. Managers below levels.Once ignore the ID.
 
 type onceKey struct{}
 
@@ -42,5 +43,5 @@ func forgotten(sent time.Time) bool {
 // remembers reports whether the managers remember the IDs of changes.
 func remembers(ctx context.Context, agent rpc.LocalClient) bool {
 	info, err := agent.Info(ctx, &shoalv1.InfoRequest{})
-	return err == nil && info.GetClusterLevel() >= calls.OnceLevel
+	return err == nil && info.GetClusterLevel() >= levels.Once
 }

@@ -22,7 +22,8 @@ type forgetful struct {
 func (f *forgetful) answer(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.ids = append(f.ids, rpc.Incoming(ctx).Get(peer.OnceHeader)); len(f.ids)%3 == 0 {
+	f.ids = append(f.ids, rpc.Incoming(ctx).Get(peer.OnceHeader))
+	if len(f.ids)%3 == 0 {
 		return nil
 	}
 	err := connect.NewError(connect.CodeUnavailable, errors.New("the leader was lost"))

@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -82,9 +83,9 @@ func needTeams(ctx context.Context, c *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	if level := cmp.Or(info.ClusterLevel, info.Level); level < spec.LevelTeams {
+	if level := cmp.Or(info.ClusterLevel, info.Level); level < levels.Teams {
 		return fmt.Errorf("quotas and credentials need all managers at feature level %d, and the cluster is at level %d: "+
-			"upgrade them", spec.LevelTeams, level)
+			"upgrade them", levels.Teams, level)
 	}
 	return nil
 }

@@ -121,7 +121,8 @@ func (s *Routes) ListRoutes(_ context.Context, req *shoalv1.ListRoutesRequest) (
 		case st.HasRoutes():
 			services = st.Services()
 		}
-		if resp.Warnings = doorWarnings(st, services); req.WarningsOnly {
+		resp.Warnings = doorWarnings(st, services)
+		if req.WarningsOnly {
 			if len(resp.Nodes) == 0 && st.HasRoutes() {
 				resp.Warnings = append(resp.Warnings, findings.NoProxy)
 			}

@@ -229,7 +229,8 @@ func (s *Users) RenewLogin(ctx context.Context, req *shoalv1.RenewLoginRequest) 
 	}
 	key := &spec.UserKey{ID: a.Actor.Key, End: time.Now().Add(peer.CertificateLife).UnixMilli()}
 	if s.h.Level() >= spec.LevelTeams {
-		if key.Outer, err = outerOf(req.OuterAddrs); err != nil {
+		key.Outer, err = outerOf(req.OuterAddrs)
+		if err != nil {
 			return nil, err
 		}
 	}
