@@ -1,7 +1,6 @@
 package routing
 
 import (
-	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -34,7 +33,7 @@ func (h *host[R]) unguard(routePath string) {
 // Guards returns the guarded routes that a server may take a request for, although Find has returned the route of
 // foundHost and foundPath. some tells whether the host has guards that only a part of its paths have.
 func (hs Hosts[R]) Guards(name, rawPath, foundHost, foundPath string) (guards []*R, some bool) {
-	var all []string
+	var all [][]string
 	names := [...]string{name, "", AnyHost}
 	if name != foundHost {
 		names[1] = WildcardOf(name)
@@ -43,14 +42,16 @@ func (hs Hosts[R]) Guards(name, rawPath, foundHost, foundPath string) (guards []
 		h, own := hs[name], name == foundHost
 		if h != nil && len(h.guards) > 0 && (!own || len(h.paths) > 1) {
 			if some = true; all == nil {
-				all = spellings(rawPath)
+				all = allSpellings(rawPath)
 			}
-			shortest := 0 // the found route has precedence over shorter ones, unless the path leads out of it
-			if found := fold(foundPath); own && Covers(found, h.match[foundPath], all[0]) {
-				shortest = len(found) + 1
-			}
-			for _, p := range all {
-				guards = h.appendGuards(guards, p, shortest)
+			for _, paths := range all {
+				shortest := 0 // the found route has precedence over shorter ones, unless the path leads out of it
+				if found := fold(foundPath); own && Covers(found, h.match[foundPath], paths[0]) {
+					shortest = len(found) + 1
+				}
+				for _, p := range paths {
+					guards = h.appendGuards(guards, p, shortest)
+				}
 			}
 			guards = slices.DeleteFunc(guards, func(r *R) bool { return own && r == h.paths[foundPath] })
 		}
@@ -80,35 +81,38 @@ func fold(text string) string {
 // formats are the endings with which Rails and older Spring serve a path's page in another format.
 var formats = []string{".json", ".xml", ".html", ".csv"}
 
-// spellings returns the paths that lenient servers read a request as, in one letter case, the closest first. Express and
-// ASP.NET ignore case and a final slash. Windows ignores dots and spaces at the end of a name, and the name of a stream. Some servers
-// decode twice, end a name at a NUL, or look for the query after they have decoded the path.
-func spellings(raw string) []string {
-	for range 2 {
-		if decoded, err := url.PathUnescape(raw); err == nil {
-			raw = decoded
-		}
+// lenient has the habits of the most lenient servers that decode a path once.
+const lenient = allEscapes | backslashes | parameters | joinedSlashes | anyCase | nulEndsName | windowsNames
+
+// allSpellings returns the spellings of a path for each number of times that servers decode it.
+func allSpellings(raw string) [][]string {
+	all := [][]string{spellings(raw, lenient)}
+	if strings.Contains(allEscapes.decode(raw), "%") {
+		all = append(all, spellings(raw, lenient|decodedTwice))
 	}
-	if end := strings.IndexAny(raw, "?#"); end >= 0 {
-		return append(decodedSpellings(raw), decodedSpellings(raw[:end])...)
-	}
-	return decodedSpellings(raw)
+	return all
 }
 
-func decodedSpellings(decoded string) []string {
-	segments := strings.Split(strings.ReplaceAll(fold(decoded), `\`, "/"), "/")
-	for i, s := range segments {
-		if end := strings.IndexAny(s, ";\x00"); end >= 0 {
-			s = s[:end]
-		}
-		s, _, _ = strings.Cut(s, "::$")
-		if segments[i] = strings.TrimFunc(s, unicode.IsSpace); segments[i] != ".." {
-			segments[i] = strings.TrimRight(segments[i], ". ")
-		}
+// spellings returns the paths that servers with these habits read a request as, the closest first. Express and ASP.NET
+// also ignore a final slash, and some servers look for the query after they have decoded the path.
+func spellings(raw string, h habits) []string {
+	out := withEndings(raw, h)
+	if strings.ContainsAny(h.decode(raw), "?#") {
+		out = append(out, withEndings(raw, h|decodedQuery)...)
 	}
-	clean := path.Clean("/" + strings.Join(segments, "/"))
+	return out
+}
+
+// withEndings returns a resolved path, and then the same without its final slash and without its format.
+func withEndings(raw string, h habits) []string {
+	segments := h.segments(raw)
+	clean, _ := h.join(segments)
+	if clean == "/" {
+		return []string{clean}
+	}
+	clean = strings.TrimSuffix(clean, "/")
 	out := []string{clean}
-	if clean != "/" && segments[len(segments)-1] == "" {
+	if segments[len(segments)-1] == "" {
 		out = []string{clean + "/", clean}
 	}
 	if ending := path.Ext(clean); slices.Contains(formats, ending) {

@@ -21,26 +21,27 @@ func readings(raw string) (strict, loose string, ok bool) {
 	if !strings.ContainsAny(raw, `%\;`) && !strings.Contains(raw, "//") && !strings.Contains(raw, "/.") {
 		return raw, raw, true
 	}
+	if _, err := url.PathUnescape(raw); err != nil {
+		return "", "", false
+	}
 	var joined strings.Builder
-	segments := strings.Split(raw, "/")
-	for i, s := range segments {
-		decoded, err := url.PathUnescape(s)
-		if err != nil {
+	for _, s := range (allEscapes | backslashes | parameters).segments(raw) {
+		switch s {
+		case "..":
 			return "", "", false
-		}
-		for part := range strings.FieldsFuncSeq(decoded, func(r rune) bool { return r == '/' || r == '\\' }) {
-			if part, _, _ = strings.Cut(part, ";"); part == ".." {
-				return "", "", false
-			} else if part != "" && part != "." {
-				joined.WriteString("/" + part)
-			}
-		}
-		if !strings.Contains(decoded, "/") {
-			segments[i] = decoded
+		case "", ".":
+		default:
+			joined.WriteString("/" + s)
 		}
 	}
 	if strings.HasSuffix(raw, "/") {
 		joined.WriteByte('/')
+	}
+	segments := strings.Split(raw, "/")
+	for i, s := range segments {
+		if decoded := allEscapes.decode(s); !strings.Contains(decoded, "/") {
+			segments[i] = decoded
+		}
 	}
 	return strings.Join(segments, "/"), joined.String(), true
 }

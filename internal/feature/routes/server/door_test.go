@@ -24,15 +24,17 @@ func TestGuardsCoverAllSpellings(t *testing.T) {
 	const closed = ",allow=203.0.113.0/24"
 	r.route("shop", "http://plain.test/admin:8000"+closed, "http://plain.test/admin/open:8000", "http://plain.test/one:8000,match=exact"+closed,
 		"http://plain.test/Keys:8000,basic-auth=users", "http://plain.test/api:8000,add-prefix=/v1", "http://*:8000", "http://any.test/in:8000"+closed,
-		"http://shut.test:8000"+closed, "http://shut.test/open:8000", "http://plain.test/old,redirect=/new")
+		"http://shut.test:8000"+closed, "http://shut.test/open:8000", "http://plain.test/old,redirect=/new",
+		"http://*.wild.test/in:8000"+closed)
 	r.change(wire.Update{Certificates: map[string]*wire.Certificate{
 		"plain.test": {Logins: map[string][]byte{"users": []byte("a:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=")}}}})
 	for want, urls := range map[int]string{
 		403: "/Admin /ADMIN/x /%41dmin /adm%C4%B1n /adm%C4%B0n/ /admin. /admin%20/x /admin%00 /admin%09 /%2561dmin /Admin;x //Admin /admin.json " +
 			"/admin%3Fx /admin%23 /one%3Fx/y /admin::$INDEX_ALLOCATION/x /one/ /ONE /admin/Open any.test/IN " +
-			"shut.test/open/%252e%252e/x shut.test/Open",
+			"shut.test/open/%252e%252e/x shut.test/Open /%2561dmin/100%25 /Admin/%252e%252e/x www.wild.test/IN",
 		401: "/keys /%E2%84%AAeys",
-		200: "/ /API /administrator /admin.css /a%3F/admin /admin/open/X /one/x /Old any.test/x shut.test/open/x.json",
+		200: "/ /API /administrator /admin.css /a%3F/admin /admin/open/X /one/x /Old any.test/x shut.test/open/x.json " +
+			"/100%25 www.wild.test/x a.www.wild.test/IN",
 	} {
 		for url := range strings.FieldsSeq(urls) {
 			host, path, _ := strings.Cut(url, "/")
