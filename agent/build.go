@@ -201,6 +201,7 @@ func (m *member) buildTasks(id identity.Identity) {
 		AwaitRequests: m.open.Wait, Checkpoint: m.cache.Save, Farthest: m.g.Distances().Farthest,
 		FrozenDir:      filepath.Join(m.cfg.DataDir, "frozen"),
 		ConfigDir:      filepath.Join(m.cfg.DataDir, "configs"),
+		Files:          m.files,
 		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Leases: m.writers, Journal: m.journal, Log: m.log,
 	})
 	m.groups = multicastnode.New(multicastnode.Config{

@@ -4,13 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"maps"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 
+	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -18,13 +18,17 @@ import (
 // blobStore keeps the secrets and configs of a node's tasks, so that these restart without a manager. The content of
 // an ID never changes. Only configs are written to disk.
 type blobStore struct {
-	dir string // empty: nothing is written
+	dir   string // empty: nothing is written
+	files *disk.Files
 
 	mu   sync.Mutex // guards held and the files
 	held map[string]spec.Blob
 }
 
 func blobFile(id string) string { return url.PathEscape(id) + ".json" }
+
+// configName names a config's file in messages.
+func configName(b spec.Blob) string { return "config " + b.Name + " (" + b.ID + ")" }
 
 // get returns the blobs in the order of their IDs, or false if one is missing.
 func (s *blobStore) get(ids []string) ([]spec.Blob, bool) {
@@ -45,18 +49,19 @@ func (s *blobStore) get(ids []string) ([]spec.Blob, bool) {
 	return out, true
 }
 
-func (s *blobStore) put(blobs []spec.Blob) error {
+// put keeps blobs. A config that the disk refuses is written again until that succeeds, or prune removes the config.
+func (s *blobStore) put(blobs []spec.Blob) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var errs []error
 	for _, b := range blobs {
-		_, had := s.held[b.ID]
+		if _, had := s.held[b.ID]; had {
+			continue
+		}
 		s.held[b.ID] = b
-		if !had && b.Kind == spec.KindConfig && s.dir != "" {
-			errs = append(errs, s.write(b))
+		if b.Kind == spec.KindConfig && s.dir != "" {
+			s.files.Write(configName(b), func() error { return s.write(b) })
 		}
 	}
-	return errors.Join(errs...)
 }
 
 func (s *blobStore) write(b spec.Blob) error {
@@ -83,7 +88,13 @@ func (s *blobStore) prune(used func() []string) error {
 	for _, id := range used() {
 		keep[blobFile(id)] = true
 	}
-	maps.DeleteFunc(s.held, func(id string, _ spec.Blob) bool { return !keep[blobFile(id)] })
+	for id, b := range s.held {
+		if !keep[blobFile(id)] {
+			delete(s.held, id)
+			s.files.Abandon(configName(b))
+		}
+	}
+	files, _ = os.ReadDir(s.dir) // a retry may have written one meanwhile
 	var errs []error
 	for _, f := range files {
 		if !keep[f.Name()] {
@@ -110,9 +121,7 @@ func (m *Tasks) blobsOf(ctx context.Context, ids []string) ([]spec.Blob, error) 
 	if err != nil {
 		return nil, err
 	}
-	if err := m.blobs.put(blobs); err != nil {
-		m.log.Warn("can't save a config; after a boot, its tasks will wait for a manager", "error", err)
-	}
+	m.blobs.put(blobs)
 	return blobs, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -104,7 +105,8 @@ func (r *runner) readdress(ctx context.Context, created spec.Task) {
 }
 
 // renameNode updates the names of the node in a task's hosts file, which an earlier agent may have written.
-func (r *runner) renameNode(ctx context.Context, t spec.Task) {
+func (r *runner) renameNode(ctx context.Context, t spec.Task) error {
+	var errs []error
 	node := r.cfg.HostAddr
 	addrs := map[string][]netip.Addr{spec.HostName: {node}}
 	for _, h := range t.Spec.ExtraHosts {
@@ -116,8 +118,47 @@ func (r *runner) renameNode(ctx context.Context, t spec.Task) {
 	for _, id := range append([]string{r.id}, r.sharers()...) {
 		for name, of := range addrs {
 			if err := r.rt.SetHosts(ctx, id, name, of); err != nil && !errors.Is(err, runtime.ErrNotFound) {
-				r.log.Error("can't update a task's /etc/hosts", "task", t.Name, "id", id, "error", err)
+				errs = append(errs, fmt.Errorf("task %s: %w", id, err))
 			}
 		}
 	}
+	return errors.Join(errs...)
+}
+
+// hostsRetry is the wait before a hosts file is written again after a failure.
+const hostsRetry = time.Second
+
+// writeHosts gives a running task's name these addresses, in its hosts file and those of the tasks that share its network.
+// After a failure, watch calls it again.
+func (r *runner) writeHosts(ctx context.Context, t spec.Task, addrs []netip.Addr) {
+	name := hostname(t)
+	if r.named != nil && r.named.name == name && slices.Equal(r.named.addrs, addrs) {
+		return
+	}
+	var errs []error
+	if r.named == nil && r.cfg.HostMoved {
+		errs = append(errs, r.renameNode(ctx, t))
+	}
+	for _, id := range append([]string{r.id}, r.sharers()...) {
+		if err := r.rt.SetHosts(ctx, id, name, addrs); err != nil && (id == r.id || !errors.Is(err, runtime.ErrNotFound)) {
+			errs = append(errs, fmt.Errorf("task %s: %w", id, err))
+		}
+	}
+	err := errors.Join(errs...)
+	if err == nil {
+		r.named, r.hostsFailed = &hostsLine{name, addrs}, false
+		return
+	}
+	if !r.hostsFailed {
+		r.log.Error("can't update a task's /etc/hosts; retrying", "task", t.Name, "error", err)
+	}
+	r.named, r.hostsFailed = nil, true
+}
+
+// hostsDue returns a channel that tells when to write the hosts file again. It is nil if the last write succeeded.
+func (r *runner) hostsDue() <-chan time.Time {
+	if !r.hostsFailed {
+		return nil
+	}
+	return time.After(hostsRetry)
 }

@@ -52,10 +52,12 @@ func (r *runner) noteWired(version uint64, owns bool) {
 	version = h.Wired
 	r.mu.Unlock()
 	r.node.Publish()
-	if err := r.cfg.Owners.Set(r.id, version); err != nil {
-		r.log.Warn("can't note that a task owns its network; the next agent may undo the task's changes", "task", r.name(), "error", err)
-	}
+	// Without the record, the next agent may undo the task's changes.
+	r.cfg.Files.Write(r.ownerRecord(), func() error { return r.cfg.Owners.Set(r.id, version) })
 }
+
+// ownerRecord names the task's file in Config.Owners for messages.
+func (r *runner) ownerRecord() string { return "the record that task " + r.id + " owns its network" }
 
 // yield hands r's namespace over for a task with NET_ADMIN that is about to start in it. That lasts as
 // long as the namespace: the task may only set rules, and end.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/shoalnet/shoal/runtime"
@@ -119,16 +118,8 @@ func (r *runner) rewire(ctx context.Context) bool {
 				on = append(on, addr)
 			}
 		}
-		if netns && r.named == nil && r.cfg.HostMoved {
-			r.renameNode(ctx, t)
-		}
-		if name := hostname(t); netns && (r.named == nil || r.named.name != name || !slices.Equal(r.named.addrs, on)) {
-			for _, id := range append([]string{r.id}, r.sharers()...) {
-				if err := r.rt.SetHosts(ctx, id, name, on); err != nil && (id == r.id || !errors.Is(err, runtime.ErrNotFound)) {
-					r.log.Error("can't update a task's /etc/hosts", "task", t.Name, "id", id, "error", err)
-				}
-			}
-			r.named = &hostsLine{name, on}
+		if netns {
+			r.writeHosts(ctx, t, on)
 		}
 		if told >= target {
 			return true

@@ -46,6 +46,8 @@ type runner struct {
 	holding    bool          // Freeze has it: no health check begins
 
 	named *hostsLine // what the task's hosts file says of it; nil: not known. Of run only
+	// hostsFailed is set while the last write of the hosts file has failed. Only run uses it.
+	hostsFailed bool
 }
 
 // attachments are the networks that the task is to be wired to: those it is on,

@@ -139,6 +139,7 @@ func (r *runner) takeDown(ctx context.Context) {
 	if !r.insist(ctx, "the task's sandbox can't be removed; trying again", r.rt.Release) {
 		return
 	}
+	r.cfg.Files.Abandon(r.ownerRecord())
 	if err := r.cfg.Owners.Forget(r.id); err != nil {
 		r.log.Warn("can't remove a task's record", "task", r.name(), "error", err)
 	}

@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/runtime"
@@ -109,6 +110,9 @@ type Config struct {
 	// ConfigDir keeps the configs of the node's tasks, for a start without a manager. It may be empty.
 	ConfigDir string
 
+	// Files retries the writes that the disk refuses, while the caller runs its Retry. It may be nil.
+	Files *disk.Files
+
 	Leases Leases // needed only for single writers
 
 	Journal *journal.Journal // may be nil
@@ -140,8 +144,11 @@ type Tasks struct {
 
 // New returns a node's tasks. Call Begin before any other method.
 func New(cfg Config) *Tasks {
+	if cfg.Files == nil {
+		cfg.Files = disk.NewFiles(cfg.Log)
+	}
 	return &Tasks{cfg: cfg, log: cfg.Log, rt: cfg.Runtime, runners: map[string]*runner{}, leased: map[string]bool{},
-		blobs: &blobStore{dir: cfg.ConfigDir, held: map[string]spec.Blob{}}}
+		blobs: &blobStore{dir: cfg.ConfigDir, files: cfg.Files, held: map[string]spec.Blob{}}}
 }
 
 // Begin connects the tasks to their node. Their runners and servers end with ctx.

@@ -36,18 +36,20 @@ type bench struct {
 	t      *testing.T
 	cancel context.CancelFunc
 
-	bmu      sync.Mutex
-	saying   sync.Mutex // one publish at a time
-	trace    []string
-	said     map[string]string        // by task: what publish last found
-	have     map[string]*fakeTask     // of the runtime
-	gates    map[string]chan struct{} // by trace line: it waits there until this is closed
-	fails    map[string]error         // by trace line: what it returns
-	hosts    map[string]bool          // networks that are the node's own
-	others   bool                     // other replicas take connections
-	deserted atomic.Bool              // by the managers
-	delay    time.Duration            // that the service has its replicas wait
-	image    []string                 // what images put before commands
+	bmu    sync.Mutex
+	saying sync.Mutex // one publish at a time
+	trace  []string
+	said   map[string]string        // by task: what publish last found
+	have   map[string]*fakeTask     // of the runtime
+	gates  map[string]chan struct{} // by trace line: it waits there until this is closed
+	fails  map[string]error         // by trace line: what it returns
+	hosts  map[string]bool          // networks that are the node's own
+
+	hostsRefused atomic.Int32  // calls of SetHosts that have failed
+	others       bool          // other replicas take connections
+	deserted     atomic.Bool   // by the managers
+	delay        time.Duration // that the service has its replicas wait
+	image        []string      // what images put before commands
 }
 
 type fakeTask struct {
@@ -365,6 +367,13 @@ func (b *bench) DNSSockets(ctx context.Context, id string) (net.PacketConn, net.
 }
 
 func (b *bench) SetHosts(_ context.Context, id, name string, addrs []netip.Addr) error {
+	b.bmu.Lock()
+	err := b.fails["hosts"]
+	b.bmu.Unlock()
+	if err != nil {
+		b.hostsRefused.Add(1)
+		return err
+	}
 	return b.task(id, func(t *fakeTask) { t.hosts = fmt.Sprint(name, " ", addrs) })
 }
 

@@ -67,6 +67,7 @@ func (r *runner) watch(ctx context.Context, look func(context.Context)) error {
 		case <-ctx.Done():
 			return nil
 		case <-r.wake:
+		case <-r.hostsDue():
 		}
 	}
 }
