@@ -107,55 +107,72 @@ func (q Data) Fetches(node string) (out []Fetch) {
 	return out
 }
 
-// lacksImage returns the node that would get a slot's next task, if it may lack the image. Otherwise it returns nil.
-func (p *planner) lacksImage(sv *servicePlan, sp *slotPlan) *node {
-	c := sv.v.Spec.Task.Container
-	if p.s.level < spec.LevelRules || c.Image == "" || !p.serves(sp.stale) || p.s.volumes.evicted(sp.stale) {
+// nextNode returns the node that would get a slot's next task once the old one has stopped. It returns nil if the old
+// task need not wait for an image.
+func (p *planner) nextNode(sv *servicePlan, sp *slotPlan) *node {
+	if p.s.level < spec.LevelRules || sv.v.Spec.Task.Image == "" || !p.serves(sp.stale) || p.s.volumes.evicted(sp.stale) {
 		return nil
+	}
+	p.prepare(sv)
+	if !sv.targets.has(sp.slot) { // otherwise the old task's load is on the target already
+		old := p.idx[sp.stale.Node]
+		p.total[old]--
+		defer func() { p.total[old]++ }()
 	}
 	sv.without = sp.stale
 	i, _ := p.pickFor(sv, sp.slot)
 	if sv.without = nil; i < 0 || p.nodes[i].Level < spec.LevelRules {
 		return nil
 	}
-	has := func(t *task) bool { return t.Node == p.nodes[i].ID && running(t) && t.Spec.Image == c.Image }
-	if c.Pull != spec.PullAlways && slices.ContainsFunc(sv.v.tasks, has) {
-		return nil
-	}
 	return p.nodes[i]
 }
 
+// hasImage reports whether a node can start a service's task without a pull.
+func (v *service) hasImage(n *node) bool {
+	c := v.Spec.Task.Container
+	return c.Pull != spec.PullAlways &&
+		slices.ContainsFunc(v.tasks, func(t *task) bool { return t.Node == n.ID && running(t) && t.Spec.Image == c.Image })
+}
+
+// needsFetch reports whether a slot needs a fetch before its old task stops. next is the result of nextNode.
+func (v *service) needsFetch(next *node) bool {
+	return next != nil && (!v.Spec.Global() || !v.hasImage(next))
+}
+
 // imageWait has a node get the image of a slot's pending task, and returns why the old task runs on. Its Code is empty
-// if that task may stop.
+// if that task may stop. A node that has the image is asked too, without a wait: the fetch makes it the slot's target.
 func (p *planner) imageWait(sv *servicePlan, sp *slotPlan) spec.Cause {
 	t := sp.best
-	f, begun := p.s.fetches[t.ID]
-	target := p.lacksImage(sv, sp)
+	f := p.s.fetches[t.ID]
+	target := p.nextNode(sv, sp)
 	// A replica that has to leave its node does so also if its successor will fail.
-	if target == nil || f.Done || f.Failure != "" && !p.stays(sv, sp.stale) {
+	if target == nil || f.Failure != "" && !p.stays(sv, sp.stale) {
 		return spec.Cause{}
 	}
-	asked := p.s.nodes[f.Node]
-	again := !begun || !isReady(asked) || !asked.Containers
+	again := target.ID != f.Node
 	if f.Failed != 0 {
 		until, past := p.past(f.Failed, fetchRetry)
-		if again = again || past; !past {
+		asked := p.s.nodes[f.Node]
+		again = past || !isReady(asked) || !asked.Containers || sv.v.hasImage(target)
+		if !again {
 			p.again(until + 1)
 		}
 	}
 	if i, ok := p.idx[f.Node]; again && ok && f.Failure != "" { // another node may be able to get it
-		p.prepare(sv)
 		sv.fails[i] = max(sv.fails[i], failMost)
-		if target = p.lacksImage(sv, sp); target == nil {
+		if target = p.nextNode(sv, sp); target == nil {
 			return spec.Cause{}
 		}
 	}
 	if again {
-		asked = target
-		p.op(ScheduleOp{Kind: OpFetch, Task: t.ID, Version: t.Version, Node: asked.ID})
+		p.op(ScheduleOp{Kind: OpFetch, Task: t.ID, Version: t.Version, Node: target.ID})
+		sv.targets.set(sp.slot, p.idx[sp.stale.Node], p.idx[target.ID])
 	}
-	if f.Failure != "" {
+	switch {
+	case f.Done && !again || sv.v.hasImage(target):
+		return spec.Cause{}
+	case f.Failure != "":
 		return cause.New(cause.NoImage, cause.Detail, f.Failure)
 	}
-	return cause.Progressf("waits until %s has its image", asked.Name)
+	return cause.Progressf("waits until %s has its image", target.Name)
 }

@@ -20,6 +20,7 @@ func (p *planner) find(sv *servicePlan, slot int) (int, spec.Cause) {
 		return -1, why
 	}
 	p.noteClaims(sv, slot, i)
+	sv.targets.drop(slot)
 	for _, a := range sv.v.Spec.Networks {
 		if sv.v.keptFor(slot, a.Network) == nil {
 			p.room[a.Network].free--
@@ -123,6 +124,7 @@ func (p *planner) prepare(sv *servicePlan) {
 				}
 			}
 		}
+		p.s.fetches.moveLoad(p.total, p.idx, p.s.tasks, p.s.versionOf)
 	}
 	if sv == nil || sv.ready {
 		return
@@ -136,6 +138,7 @@ func (p *planner) prepare(sv *servicePlan) {
 		sv.here = make([]int, len(p.nodes))
 	}
 	p.group(sv)
+	sv.targets = p.s.fetches.targetsOf(sv.v, p.idx, sv.counts, p.total)
 	for _, t := range p.s.services[sv.v.ID].tasks { // the limit is for both versions together
 		i, ok := p.idx[t.Node]
 		if ok && sv.here != nil && t.Live() {
@@ -206,8 +209,8 @@ func crowd(g, counts []int) []int {
 	return sizes
 }
 
-// pick chooses a node for one more task, of those that pass the filters: the least cut off, fewest tasks of the service in
-// its groups, fewest on itself, then the lowest load, then the lowest ID. Without one it
+// pick chooses a node for one more task, of those that pass the filters: the least cut off, the slot's target, fewest tasks
+// of the service in its groups, fewest on itself, then the lowest load, then the lowest ID. Without one it
 // returns -1 and why.
 func (p *planner) pick(sv *servicePlan) (int, spec.Cause) {
 	p.prepare(sv)
@@ -224,7 +227,11 @@ func (p *planner) pick(sv *servicePlan) (int, spec.Cause) {
 		if sv.fails[i] >= failMost {
 			failing = 1
 		}
-		key = in.of(append(key[:0], int(p.isolationOf(p.nodes[i], sv.nets)), failing), i)
+		elsewhere := 1
+		if p.nodes[i] == sv.target {
+			elsewhere = 0
+		}
+		key = in.of(append(key[:0], int(p.isolationOf(p.nodes[i], sv.nets)), elsewhere, failing), i)
 		key = append(key, sv.counts[i], p.load(networks, i))
 		if best < 0 || slices.Compare(key, bestKey) < 0 {
 			best, bestKey = i, slices.Clone(key)

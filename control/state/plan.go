@@ -123,6 +123,9 @@ type servicePlan struct {
 	home   int     // of the slot that pick looks for a node for, see mode
 	here   []int   // by node: tasks that have not ended; made with counts, where they are limited
 	groups [][]int // by preference and node, numbers less than there are nodes: which value of its label a node has
+
+	targets targets // the nodes that get the images of pending tasks; made with counts
+	target  *node   // the target of the slot that pick looks for a node for, or nil
 }
 
 // slotPlan is what is known of one active slot.

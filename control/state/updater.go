@@ -380,7 +380,7 @@ func (p *planner) createAfter(sv *servicePlan, sp *slotPlan, attempt int, at int
 	} else if why := p.nowhereBut(sv, sp); why.Code != "" && !p.s.leaves(sp.stale) {
 		o.Cause = why
 	} else if w := p.turnFor(sv, sp); w.Text == "" {
-		if p.lacksImage(sv, sp) == nil { // else the next plan has a node get it
+		if !sv.v.needsFetch(p.nextNode(sv, sp)) { // else the next plan has a node get the image
 			defer p.stopEarly(sv, sp)
 		}
 	} else if sv.held {

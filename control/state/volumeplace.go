@@ -152,6 +152,8 @@ func (vs *volumes) accepts(v *service, slot int, n *node) bool {
 // pickFor is pick for the next task of a slot.
 func (p *planner) pickFor(sv *servicePlan, slot int) (int, spec.Cause) {
 	v := sv.v
+	p.prepare(sv)
+	defer sv.preferTarget(slot, p.nodes)()
 	sv.replaces = runningIn(v, slot)
 	defer func() { sv.replaces = nil }()
 	if sv.home = sv.mode.home(p, slot); len(v.Spec.Task.Mounts) == 0 {
@@ -162,7 +164,6 @@ func (p *planner) pickFor(sv *servicePlan, slot int) (int, spec.Cause) {
 			return -1, why
 		}
 	}
-	p.prepare(sv)
 	defer func() { sv.only = nil }()
 	among := func(ok func(n *node) bool) (int, spec.Cause) {
 		sv.only = func(i int) bool { return ok(p.nodes[i]) && p.s.volumes.opensFor(v, slot, p.nodes[i]) }
