@@ -23,7 +23,7 @@ import (
 const spanSteps = 8
 
 // spanSeeds has the generated days of TestSpanningDays, by release.
-var spanSeeds = map[string][]uint64{versionstest.BeforeMesh: {1}, versionstest.LastReleased: {2}}
+var spanSeeds = map[string][]uint64{versionstest.BeforeMesh: {1}, versionstest.BeforeOne: {2}, versionstest.LastReleased: {3}}
 
 func needReleases(t *testing.T) {
 	t.Helper()

@@ -14,10 +14,10 @@ import (
 )
 
 // WithUsers are the releases on which a day can be played. The older ones have no users.
-var WithUsers = []string{versionstest.BeforeMesh, versionstest.LastReleased}
+var WithUsers = []string{versionstest.BeforeMesh, versionstest.BeforeOne, versionstest.LastReleased}
 
 // WithScenarios are the releases that have scenarios and days of their own.
-var WithScenarios = []string{versionstest.LastReleased}
+var WithScenarios = []string{versionstest.BeforeOne, versionstest.LastReleased}
 
 // Unpack writes some files and directories of a release into dir.
 func Unpack(release, dir string, paths ...string) error {

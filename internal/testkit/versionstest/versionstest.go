@@ -33,7 +33,8 @@ const FirstLevel = "40a744c"
 const (
 	Released     = "de22702" // the oldest
 	BeforeMesh   = "8d87fee" // the last without the mesh, and with the former use of IPVS
-	LastReleased = "098e1f9"
+	BeforeOne    = "098e1f9" // the last before version 1.0.0
+	LastReleased = "2d19d6a"
 )
 
 // Need leaves a test that builds an older version to "make test-upgrade". scripts/suites.sh finds the tests by this call.

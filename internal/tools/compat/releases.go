@@ -15,6 +15,7 @@ type release struct {
 }
 
 var releases = []release{
+	{"2d19d6a", nil},
 	{"098e1f9", []string{
 		"control/state.Level: value changed from 20 to ",
 	}},

@@ -29,7 +29,8 @@ for release in $(scripts/systemd/release); do
   ok "from $release: no request is lost, the tasks go on, needrestart is content, and the node boots"
 done
 
-# All releases have the same scripts for their removal.
+# The removal of each release before 1.0.0 leaves a mask, by the same scripts.
+release=098e1f9
 boot node1
 # after COMMANDS STATE
 after() {
