@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -110,7 +111,7 @@ func (q Data) Fetches(node string) (out []Fetch) {
 // nextNode returns the node that would get a slot's next task once the old one has stopped. It returns nil if the old
 // task need not wait for an image.
 func (p *planner) nextNode(sv *servicePlan, sp *slotPlan) *node {
-	if p.s.level < spec.LevelRules || sv.v.Spec.Task.Image == "" || !p.serves(sp.stale) || p.s.volumes.evicted(sp.stale) {
+	if p.s.level < levels.Rules || sv.v.Spec.Task.Image == "" || !p.serves(sp.stale) || p.s.volumes.evicted(sp.stale) {
 		return nil
 	}
 	p.prepare(sv)
@@ -121,7 +122,7 @@ func (p *planner) nextNode(sv *servicePlan, sp *slotPlan) *node {
 	}
 	sv.without = sp.stale
 	i, _ := p.pickFor(sv, sp.slot)
-	if sv.without = nil; i < 0 || p.nodes[i].Level < spec.LevelRules {
+	if sv.without = nil; i < 0 || p.nodes[i].Level < levels.Rules {
 		return nil
 	}
 	return p.nodes[i]
