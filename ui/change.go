@@ -77,7 +77,7 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request, ses *session) err
 	if err != nil {
 		return err
 	}
-	c := s.api
+	c := s.api()
 	if s.cfg.As != nil && ses.person == nil {
 		c = typed.Plain[client.Client](s.cfg.As("", "", tokenActor, remoteIP(r)))
 	}

@@ -55,7 +55,6 @@ type Config struct {
 // Server serves the page. Create it with [New], and end it with Close.
 type Server struct {
 	cfg      Config
-	api      *client.Client // cfg.Client with plain messages
 	sessions *sessions
 	mux      *http.ServeMux
 	streams  chan struct{}
@@ -82,12 +81,15 @@ type Server struct {
 	children map[seat]*child
 }
 
+// api returns cfg.Client with plain messages.
+func (s *Server) api() *client.Client { return typed.Plain[client.Client](s.cfg.Client) }
+
 // New returns a Server. It asks the cluster nothing until somebody looks.
 func New(cfg Config) *Server {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{cfg: cfg, api: typed.Plain[client.Client](cfg.Client), streams: make(chan struct{}, maxStreams), mux: http.NewServeMux()}
+	s := &Server{cfg: cfg, streams: make(chan struct{}, maxStreams), mux: http.NewServeMux()}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.sessions = newSessions(func(ctx context.Context, scope Scope) (string, error) {
 		ctx, cancel := context.WithTimeout(ctx, nodeWait)

@@ -40,7 +40,7 @@ var allowed = map[string]struct {
 	"internal/diagnosis/problems/service.go": {2, "the advice to read the logs"},
 
 	// Layout. With other words, a line is only longer or less smooth.
-	"client/converge.go":                   {2, "doesn't repeat the update's state"},
+	"internal/api/client/converge.go":      {2, "doesn't repeat the update's state"},
 	"docker/log.go":                        {1, "doesn't repeat the option"},
 	"stack/check.go":                       {1, "doesn't repeat the object's name"},
 	"stack/objects.go":                     {1, "doesn't repeat the service's name"},
