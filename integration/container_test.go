@@ -23,6 +23,7 @@ import (
 	"github.com/containerd/ttrpc"
 
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -77,15 +78,11 @@ func (i anImage) archive(t *testing.T, name string) string {
 	return path
 }
 
-// needContainers fails a test where containers can't be had, and returns a static
+// needContainers ends a test where containers can't be had, and returns a static
 // busybox.
 func needContainers(t *testing.T, programs ...string) (busybox string) {
 	t.Helper()
-	for _, p := range append([]string{"containerd", "runc", "busybox"}, programs...) {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Fatalf("%s is not installed: run scripts/setup test", p)
-		}
-	}
+	needtest.Programs(t, append([]string{"containerd", "runc", "busybox"}, programs...)...)
 	busybox, _ = exec.LookPath("busybox")
 	return busybox
 }

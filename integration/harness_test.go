@@ -5,7 +5,7 @@
 // break nodes have a lab of their own. SHOAL_BIN names a directory with the
 // binaries (make build); without it they are built. SHOAL_TEST_VM=1 says that
 // the tests run in the virtual machine, on IPVS, where everything is slower.
-// scripts/suites.sh names the tests that run there. If that machine has virtio-net cards
+// scripts/suites.txt names the tests that run there. If that machine has virtio-net cards
 // (vm/run --cables), the nodes use them, and the agents have their default settings.
 package integration
 
@@ -28,6 +28,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 	"github.com/shoalnet/shoal/internal/testkit/leftover"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -68,7 +69,7 @@ func run(m *testing.M) int {
 		repo = filepath.Dir(wd)
 	}
 	if os.Geteuid() != 0 {
-		if os.Getenv("SHOAL_TEST_STRICT") != "" {
+		if needtest.Strict() {
 			fmt.Fprintln(os.Stderr, "integration: not root")
 			return 1
 		}
@@ -121,9 +122,7 @@ func run(m *testing.M) int {
 // long leaves a test that takes minutes to make test-long.
 func long(t *testing.T) {
 	t.Helper()
-	if os.Getenv("SHOAL_TEST_LONG") == "" {
-		t.Skip("takes minutes: runs in make test-long")
-	}
+	needtest.Minutes(t, "test-long")
 }
 
 // site is a lab under test.

@@ -11,17 +11,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // promtool runs Prometheus' own checker; a machine without it fails a strict run.
 func promtool(t *testing.T, stdin string, args ...string) string {
 	t.Helper()
-	if _, err := exec.LookPath("promtool"); err != nil {
-		if os.Getenv("SHOAL_TEST_STRICT") != "" {
-			t.Fatal("promtool is missing: scripts/setup test installs it")
-		}
-		t.Skip("SKIPPED: promtool is missing: scripts/setup test installs it (Debian package prometheus)")
-	}
+	needtest.Programs(t, "promtool")
 	cmd := exec.Command("promtool", args...)
 	cmd.Dir, cmd.Stdin = filepath.Join(repo, "deploy/grafana"), strings.NewReader(stdin)
 	out, err := cmd.CombinedOutput()

@@ -176,6 +176,7 @@ func TestCNITool(t *testing.T) {
 	s.ok("node1", "shoal run -d --name c --network app -- sleep 1000")
 	dir := t.TempDir()
 	build := exec.Command("go", "build", "-o", filepath.Join(dir, "cnitool"), "github.com/containernetworking/cni/cnitool")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	build.Dir = repo
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build cnitool: %v: %s", err, out)

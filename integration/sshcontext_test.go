@@ -6,10 +6,13 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // testContextBySSH: a context uses the laptop's own ssh with its configuration, and goes on at another manager.
 func testContextBySSH(t *testing.T, s site) {
+	needtest.Programs(t, "ssh", "sshd")
 	l, nodes := s.laptop(), s.Nodes()
 	if out, err := l.shell(`for key in id host; do ssh-keygen -q -N '' -t ed25519 -f $key; done
 printf '#!/bin/sh\nexec /usr/bin/ssh -F ~/ssh.conf "$@"\n' > ssh && chmod +x ssh`); err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/delayline"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 func TestMain(m *testing.M) {
@@ -43,9 +44,7 @@ func testLab(nodes int) *Lab {
 }
 
 func needRoot(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("a lab needs root")
-	}
+	needtest.Root(t)
 }
 
 func TestUpRefusals(t *testing.T) {

@@ -24,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/fastpath"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/reconcile"
 )
 
@@ -53,12 +54,12 @@ func (w world) sh(line string, args ...any) string {
 
 func build(t *testing.T, fast bool) world {
 	_ = exec.Command("modprobe", "nf_conntrack").Run() // for an agent, the probe of its data path loads it
-	if err := Probe(); err != nil || os.Geteuid() != 0 {
-		if os.Getenv("SHOAL_TEST_STRICT") != "" && !errors.Is(err, os.ErrNotExist) {
-			t.Fatalf("no fast path here: %v", err)
-		}
+	needtest.Root(t)
+	err := Probe()
+	if errors.Is(err, os.ErrNotExist) {
 		t.Skipf("no fast path here: %v", err)
 	}
+	needtest.Kernel(t, err)
 	w := world{T: t, prefix: nltest.Prefix(t, "fast"), fast: fast}
 	for _, ns := range []string{"host1", "host2", "net1", "net2", "a", "spy", "b"} {
 		nltest.Add(t, w.prefix+ns)

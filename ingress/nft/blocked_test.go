@@ -3,6 +3,7 @@ package nft
 import (
 	"context"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -105,6 +106,7 @@ func TestBlocked(t *testing.T) {
 }
 
 func TestLegacyDrops(t *testing.T) {
+	needtest.Programs(t, "iptables-legacy")
 	for rules, want := range map[string]bool{
 		"-P INPUT ACCEPT\n-P FORWARD DROP\n":                                                                      true,
 		"-A FORWARD -m comment --comment last -j REJECT\n":                                                        true,

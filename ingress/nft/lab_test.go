@@ -25,6 +25,7 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/overlay/vxlan"
 	"github.com/shoalnet/shoal/reconcile"
@@ -39,31 +40,11 @@ func TestMain(m *testing.M) { leaktest.Main(m) }
 // soon bounds what must happen at once, wide enough for an emulated machine.
 const soon = 10 * time.Second
 
-func strict() bool { return os.Getenv("SHOAL_TEST_STRICT") == "1" }
-
 func needKernel(t *testing.T) {
 	t.Helper()
-	why := ""
-	if os.Geteuid() != 0 {
-		why = "needs root"
-	}
-	for _, tool := range []string{"ip", "nft"} {
-		if _, err := exec.LookPath(tool); why == "" && err != nil {
-			why = "needs the program " + tool
-		}
-	}
-	if why == "" {
-		if err := errors.Join(vxlan.Probe(), Probe()); err != nil {
-			why = err.Error()
-		}
-	}
-	switch {
-	case why == "":
-	case strict():
-		t.Fatal(why)
-	default:
-		t.Skip(why)
-	}
+	needtest.Root(t)
+	needtest.Programs(t, "ip", "nft")
+	needtest.Kernel(t, errors.Join(vxlan.Probe(), Probe()))
 }
 
 func run(t testing.TB, line string, args ...any) string {

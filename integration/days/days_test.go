@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
 	"github.com/shoalnet/shoal/integration/internal/days/play"
 	"github.com/shoalnet/shoal/integration/internal/world"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 const (
@@ -45,9 +46,7 @@ func TestDaysInLab(t *testing.T) { search(t, play.InLab, 1) }
 
 func long(t *testing.T) {
 	t.Helper()
-	if os.Getenv("SHOAL_TEST_LONG") == "" {
-		t.Skip("takes minutes: runs in make test-days")
-	}
+	needtest.Minutes(t, "test-days")
 }
 
 func number(t *testing.T, text string) uint64 {

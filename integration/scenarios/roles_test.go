@@ -12,6 +12,7 @@ import (
 	"github.com/shoalnet/shoal/integration/internal/roles"
 	"github.com/shoalnet/shoal/integration/internal/world"
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // roleStack has its password in a variable, a secret, a config and its logs. @ is the stack's name.
@@ -41,6 +42,7 @@ var (
 
 // TestEveryCommandInEveryRole is the test of that name in package integration, as far as it needs no kernel.
 func TestEveryCommandInEveryRole(t *testing.T) {
+	needtest.Programs(t, "docker")
 	t.Parallel()
 	must := func(err error) {
 		t.Helper()

@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/overlay/overlaytest"
 	"github.com/shoalnet/shoal/spec"
@@ -28,30 +29,12 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m)
 }
 
-// needKernel skips where a kernel test can't run, or fails if SHOAL_TEST_STRICT=1.
+// needKernel skips where a kernel test can't run, or fails in a strict run.
 func needKernel(t *testing.T) {
 	t.Helper()
-	why := ""
-	if os.Geteuid() != 0 {
-		why = "needs root"
-	}
-	for _, tool := range []string{"ip", "nft", "ping", "bridge"} {
-		if _, err := exec.LookPath(tool); why == "" && err != nil {
-			why = "needs the program " + tool
-		}
-	}
-	if why == "" {
-		if err := Probe(); err != nil {
-			why = err.Error()
-		}
-	}
-	switch {
-	case why == "":
-	case os.Getenv("SHOAL_TEST_STRICT") == "1":
-		t.Fatal(why)
-	default:
-		t.Skip(why)
-	}
+	needtest.Root(t)
+	needtest.Programs(t, "ip", "nft", "ping", "bridge")
+	needtest.Kernel(t, Probe())
 }
 
 // try runs a command and returns its standard output. Even if ip succeeds, it prints errors about namespaces that other

@@ -11,12 +11,11 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 func TestTaps(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	needtest.Root(t)
 	name := fmt.Sprint("shoal-taps-", os.Getpid())
 	if err := nl.Create(name); err != nil {
 		t.Fatal(err)

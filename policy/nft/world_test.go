@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
 	"strings"
 	"syscall"
@@ -20,6 +19,7 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 	"github.com/shoalnet/shoal/policy"
 	"github.com/shoalnet/shoal/spec"
@@ -53,12 +53,7 @@ var ports = [tcpPorts]uint16{80, 90}
 
 // needKernel skips a test that can't have namespaces.
 func needKernel(t *testing.T) {
-	if os.Geteuid() != 0 {
-		if os.Getenv("SHOAL_TEST_STRICT") == "1" {
-			t.Fatal("needs root")
-		}
-		t.Skip("needs root")
-	}
+	needtest.Root(t)
 }
 
 // newWorld creates the namespaces of tasks with the services of ids, on one node after the other.

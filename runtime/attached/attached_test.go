@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 	"github.com/shoalnet/shoal/internal/kernel/proc"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/process"
 	"github.com/shoalnet/shoal/spec"
@@ -37,12 +38,7 @@ type fixture struct {
 }
 
 func setup(t *testing.T) *fixture {
-	if os.Geteuid() != 0 {
-		if os.Getenv("SHOAL_TEST_STRICT") != "" {
-			t.Fatal("needs root")
-		}
-		t.Skip("needs root")
-	}
+	needtest.Root(t)
 	f := &fixture{T: t, dir: t.TempDir(), instance: nltest.Prefix(t, "att")}
 	f.open()
 	t.Cleanup(func() {

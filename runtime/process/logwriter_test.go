@@ -12,15 +12,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // TestOutputOutlivesAFullDisk: what is written while the disk is full is lost, and
 // that is said; before and after, all lines are there, whole.
 func TestOutputOutlivesAFullDisk(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to mount a small file system")
-	}
+	needtest.Root(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=128k"); err != nil {
 		t.Skip("no mounts here: ", err)

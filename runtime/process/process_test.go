@@ -21,6 +21,7 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -35,13 +36,7 @@ func TestMain(m *testing.M) {
 
 func needRoot(t testing.TB) {
 	t.Helper()
-	if os.Geteuid() == 0 {
-		return
-	}
-	if os.Getenv("SHOAL_TEST_STRICT") == "1" {
-		t.Fatal("needs root, for namespaces")
-	}
-	t.Skip("needs root, for namespaces")
+	needtest.Root(t)
 }
 
 type fixture struct {
@@ -908,6 +903,7 @@ func BenchmarkTask(b *testing.B) {
 // TestAStoppedProgramDoesNotListen: the kernel still takes connections for it,
 // which nobody answers.
 func TestAStoppedProgramDoesNotListen(t *testing.T) {
+	needtest.Programs(t, "nc")
 	f := setup(t)
 	k := f.running("sh", "-c", "sleep 1000 & exec nc -lk 0.0.0.0 80")
 	await := func(want bool) {

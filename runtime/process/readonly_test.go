@@ -8,14 +8,14 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // TestReadOnly: with Linux 5.10 and 5.11, which lack mount_setattr(2), what is mounted below
 // a directory is read-only all the same, and keeps its other flags.
 func TestReadOnly(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	needtest.Root(t)
 	for name, do := range map[string]func(string) error{"mount_setattr": makeReadOnly, "mount by mount": remountReadOnly} {
 		dir := t.TempDir()
 		done := make(chan error)

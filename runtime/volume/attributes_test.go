@@ -10,12 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/feature/volumes/inodeflags"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 func TestArchiveKeepsOddNamesAndAttributes(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	needtest.Root(t)
 	const file = "caf\xe9"
 	kept := map[string]bool{"security.NTACL": true, "trusted.a": true, "user.a=b%3D\xe9": true, "trusted.overlay.opaque": false}
 	from, ours, tars := t.TempDir(), t.TempDir(), t.TempDir()
@@ -38,9 +37,7 @@ func TestArchiveKeepsOddNamesAndAttributes(t *testing.T) {
 }
 
 func TestRemovesImmutableFiles(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	needtest.Root(t)
 	s := &Store{Dir: t.TempDir()}
 	v, _, err := s.Create("pg", nil, "")
 	check(t, err, os.MkdirAll(filepath.Join(v.Path, "a/b"), 0o700))

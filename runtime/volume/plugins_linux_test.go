@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // strictPlugin serves a plugin "strict" in dir, which needs the key Opts, and has its one volume at files.
@@ -46,9 +48,7 @@ func strictPlugin(t *testing.T, dir, files string) {
 // TestPluginWithMountsBelow: a volume has the file systems below its plugin's directory, and its end leaves them
 // mounted for the plugin.
 func TestPluginWithMountsBelow(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("to mount needs root")
-	}
+	needtest.Root(t)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // tree makes files of every kind in a directory.
@@ -354,9 +356,7 @@ func TestOptions(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "can't connect to the server") {
 		t.Errorf("no server: %v", err)
 	}
-	if os.Getuid() != 0 {
-		t.Skip("to mount needs root")
-	}
+	needtest.Root(t)
 	memory := Volume{Name: "memory", Options: map[string]string{"type": "tmpfs", "device": "tmpfs", "o": "size=1m,mode=1770"}}
 	t.Cleanup(func() { _ = unmount(s.data("memory")) })
 	first, release1, err := s.Use(t.Context(), memory, func(_ context.Context, to string) (bool, error) {

@@ -9,14 +9,13 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // NeedRoot skips the test without the right to make namespaces.
 func NeedRoot(tb testing.TB) {
 	tb.Helper()
-	if os.Getuid() != 0 {
-		Skip(tb, "missing: root (CAP_SYS_ADMIN and CAP_NET_ADMIN), to make network namespaces")
-	}
+	needtest.Root(tb)
 }
 
 // Sh runs a command line, words separated by single spaces, and returns its

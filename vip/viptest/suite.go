@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip"
@@ -48,14 +48,10 @@ type Harness struct {
 	Native bool
 }
 
-// Skip skips a test, naming what is missing, or fails it when
-// SHOAL_TEST_STRICT=1.
+// Skip skips a test, naming what is missing, or fails it in a strict run of scripts/test.
 func Skip(tb testing.TB, format string, args ...any) {
 	tb.Helper()
-	if os.Getenv("SHOAL_TEST_STRICT") == "1" {
-		tb.Fatalf("SHOAL_TEST_STRICT=1 and "+format, args...)
-	}
-	tb.Skipf(format, args...)
+	needtest.Missing(tb, format, args...)
 }
 
 // keepalive is when Linux sends the first keepalive of an idle TCP connection

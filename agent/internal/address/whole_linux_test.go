@@ -10,16 +10,12 @@ import (
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/node/identity"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // The check that runs every second finds a lost address, and its cost doesn't grow with the machine's other addresses.
 func TestWhole(t *testing.T) {
-	if os.Geteuid() != 0 {
-		if os.Getenv("SHOAL_TEST_STRICT") == "1" {
-			t.Fatal("needs root, for a network namespace")
-		}
-		t.Skip("needs root, for a network namespace")
-	}
+	needtest.Root(t)
 	err := nl.DoNew(func() error {
 		veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth1"}
 		lo, err := netlink.LinkByName("lo")

@@ -10,13 +10,12 @@ import (
 
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/doctortest"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/runtime/volume"
 )
 
 func TestVolumeDisks(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("to mount needs root")
-	}
+	needtest.Root(t)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

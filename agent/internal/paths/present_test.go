@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
 	"testing"
 	"time"
@@ -13,18 +12,14 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // TestPresent: a machine is there if either of the two ways to ask has an answer.
 func TestPresent(t *testing.T) {
-	if os.Geteuid() != 0 {
-		if os.Getenv("SHOAL_TEST_STRICT") == "1" {
-			t.Fatal("needs root, for a network namespace")
-		}
-		t.Skip("needs root, for a network namespace")
-	}
+	needtest.Root(t)
 	name := nltest.Prefix(t, "present")
 	if err := nl.Create(name); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 func TestWriteFile(t *testing.T) {
@@ -38,9 +40,7 @@ func TestWriteFile(t *testing.T) {
 // TestFailureKeepsTheOld: a full disk, or a directory that is gone, leaves what
 // was there, and nothing else. The error names the file that the caller knows.
 func TestFailureKeepsTheOld(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to mount a small file system")
-	}
+	needtest.Root(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=64k"); err != nil {
 		t.Skip("no mounts here: ", err)

@@ -2,22 +2,21 @@ package walk
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/trace"
 )
 
 // TestBroken breaks a node that forwards packets. The answer has to name the cause, and a command
 // that mends it.
 func TestBroken(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, for a network namespace")
-	}
+	needtest.Root(t)
+	needtest.Programs(t, "nft", "iptables-nft")
 	run := func(line string) error {
 		if out, err := exec.Command("sh", "-c", line).CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w %s", line, err, out)

@@ -3,20 +3,18 @@ package walk
 import (
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"testing"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/trace"
 )
 
 // TestRulesAreReadOnce: of many packets that are traced together, the first one reads the rules.
 func TestRulesAreReadOnce(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, for a network namespace")
-	}
+	needtest.Root(t)
 	run := func(line ...string) error {
 		out, err := exec.Command(line[0], line[1:]...).CombinedOutput()
 		if err != nil {

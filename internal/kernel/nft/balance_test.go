@@ -3,7 +3,6 @@ package nft
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"os/exec"
 	"testing"
 	"time"
@@ -11,13 +10,12 @@ import (
 	"github.com/google/nftables"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // TestBalancerListed: nft(8) can list the rules of every balancer.
 func TestBalancerListed(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root")
-	}
+	needtest.Root(t)
 	err := nl.DoNew(func() error {
 		for i := range 12 {
 			b := Balancer{Pick: Pick(i % 3), V6: i%2 == 1, Slots: []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")}}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // firewall makes up input for iptables-restore. net is the start of the addresses.
@@ -71,9 +71,8 @@ func kernelDrops(p *Packet) (bool, error) {
 
 // TestIptables compares Meet with the kernel, for made-up rules of each variant of iptables.
 func TestIptables(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	needtest.Root(t)
+	needtest.Programs(t, "iptables-nft", "iptables-legacy")
 	for _, tool := range []string{"iptables-nft", "iptables-legacy", "ip6tables-nft", "ip6tables-legacy"} {
 		t.Run(tool, func(t *testing.T) {
 			net := map[bool]string{false: "10.9.0.", true: "fd09::"}[strings.HasPrefix(tool, "ip6")]

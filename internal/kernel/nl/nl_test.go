@@ -17,17 +17,13 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 func needRoot(t *testing.T) {
 	t.Helper()
-	if os.Geteuid() == 0 {
-		return
-	}
-	if os.Getenv("SHOAL_TEST_STRICT") == "1" {
-		t.Fatal("needs root, for network namespaces")
-	}
-	t.Skip("needs root, for network namespaces")
+	needtest.Root(t)
 }
 
 func namespace(t testing.TB, suffix string) string {
@@ -387,9 +383,7 @@ func TestDiagLetsGo(t *testing.T) {
 // BenchmarkListening is what a look at one server costs, by going to its namespace and by
 // a socket that is kept there.
 func BenchmarkListening(b *testing.B) {
-	if os.Geteuid() != 0 {
-		b.Skip("needs root")
-	}
+	needtest.Root(b)
 	name := namespace(b, "b")
 	var ln net.Listener
 	if err := Do(name, func() (err error) { ln, err = net.Listen("tcp4", "0.0.0.0:80"); return err }); err != nil {

@@ -4,22 +4,20 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // testSpace is a namespace of the test's own.
 func testSpace(t *testing.T) string {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("needs root")
-	}
+	needtest.Root(t)
 	ns := "t-" + spec.NewID()
 	if err := Create(ns); err != nil {
 		t.Fatal(err)

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // TestManyTimers crashes the race detector if its goroutines get several threads.
@@ -29,6 +31,7 @@ func TestManyTimers(t *testing.T) {
 }
 
 func TestAllBubblesAreMadeHere(t *testing.T) {
+	needtest.Programs(t, "git")
 	out, err := exec.Command("git", "grep", "--untracked", "-lF", "synctest.Test(", "--", ":/*.go").Output()
 	if got := strings.Fields(string(out)); err != nil || len(got) != 2 {
 		t.Errorf("these files call synctest.Test (%v): use bubbletest.Run outside of this package\n%s", err, out)

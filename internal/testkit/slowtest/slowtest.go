@@ -1,12 +1,14 @@
-// Package slowtest keeps slow unit tests out of "make test".
+// Package slowtest keeps slow unit tests out of "make test" and "make test-full".
 package slowtest
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
+)
 
 // Skip skips the test under -short. "make test-unit-long" runs it.
 func Skip(t testing.TB) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("slow: runs in make test-unit-long")
-	}
+	needtest.Time(t, "test-unit-long")
 }

@@ -15,6 +15,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // Levels has a commit of each feature level, by level: what is stored has its format.
@@ -40,9 +42,7 @@ const (
 // Need leaves a test that builds an older version to "make test-upgrade". scripts/suites.sh finds the tests by this call.
 func Need(t testing.TB) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("builds an old version: runs in make test-upgrade")
-	}
+	needtest.Time(t, "test-upgrade")
 }
 
 // Oldest returns a program of FirstLevel. See Build.
@@ -105,7 +105,7 @@ func build(t testing.TB, path, tree, commit, name string) string {
 	}
 	tmp := fmt.Sprintf("%s.%d", path, os.Getpid())
 	cmd := exec.Command("go", "build", "-trimpath", "-ldflags", "-X main.version=old", "-o", tmp, "./cmd/"+name)
-	cmd.Dir, cmd.Env = tree, append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false", "GOWORK=off")
+	cmd.Dir, cmd.Env = tree, append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS="+os.Getenv("GOFLAGS")+" -buildvcs=false", "GOWORK=off")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build %s of %s: %v\n%s", name, commit, err, out)
 	}

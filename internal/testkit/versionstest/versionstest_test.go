@@ -5,6 +5,8 @@ import (
 	"os"
 	"regexp"
 	"testing"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // TestLevels: docs/operate/upgrade.md has the same commits.
@@ -26,9 +28,7 @@ func TestLevels(t *testing.T) {
 
 // TestBeforeMesh builds that release. Tests in guests find it then, and need not compile it there.
 func TestBeforeMesh(t *testing.T) {
-	if os.Getenv("SHOAL_TEST_LONG") == "" {
-		t.Skip("slow: runs in make test-unit-long")
-	}
+	needtest.Minutes(t, "test-unit-long")
 	if _, err := os.Stat(Build(t, "../../..", BeforeMesh, "shoal", "")); err != nil {
 		t.Fatal(err)
 	}

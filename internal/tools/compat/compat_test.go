@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 type files = map[string]string
@@ -166,6 +168,7 @@ func TestInstallable(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
+			needtest.Programs(t, "git")
 			content := files{"main/page.html": "", "main/main.go": embeds}
 			maps.Copy(content, c.extra)
 			m := module(t, content)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/internal/testkit/slowtest"
 )
 
@@ -20,9 +21,7 @@ func TestMain(m *testing.M) {
 // TestSmallFleet runs all steps of "make scale". The run fails if a virtual IP stays wrong.
 func TestSmallFleet(t *testing.T) {
 	slowtest.Skip(t)
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, for a network namespace")
-	}
+	needtest.Root(t)
 	cmd := exec.CommandContext(t.Context(), os.Args[0], strings.Fields("-nodes 8 -services 6 -replicas 2 -per-network 2 -published 1 -rack 2 -large-above 2 -idle 1s")...)
 	cmd.Env = append(os.Environ(), "SHOAL_FLEET_TEST=1", "GORACE=halt_on_error=1")
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "the leader's machine is lost") {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/feature/volumes/inodeflags"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 // mounted returns the root of a new, empty file system.
@@ -27,6 +28,7 @@ func mounted(t *testing.T, kind, options string) string {
 		}
 	}
 	if kind != "tmpfs" && kind != "ramfs" {
+		needtest.Programs(t, "mkfs."+kind)
 		device, options = filepath.Join(t.TempDir(), "disk"), "loop"
 		must(t, os.WriteFile(device, nil, 0o600), os.Truncate(device, 320<<20))
 		run("mkfs."+kind, "-q", device)

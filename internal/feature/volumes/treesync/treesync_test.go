@@ -20,6 +20,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 type fataler interface {
@@ -114,9 +116,7 @@ func writeAt(path string, b []byte, offset int64) error {
 }
 
 func needRoot(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	needtest.Root(t)
 }
 
 // defaultACL gives user 7 all rights to new files, in the kernel's format.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"net/netip"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 var addrs = []netip.Addr{netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("2001:db8::100")}
@@ -27,9 +27,7 @@ type machine struct {
 }
 
 func twoMachines(t *testing.T) (a, b machine) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	needtest.Root(t)
 	prefix := nltest.Prefix(t, "announce")
 	a, b = machine{t, prefix + "a", New("shoal")}, machine{t, prefix + "b", New("shoal")}
 	nltest.Add(t, a.netns)

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -153,9 +154,7 @@ func TestChangeDuringAnExportWithoutWriters(t *testing.T) {
 }
 
 func TestWithoutRoomOnlyAChangeFailsTheExport(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	needtest.Root(t)
 	for name, change := range map[string]func(n *node, mapped []byte){
 		"none":           nil,
 		"a write":        func(n *node, _ []byte) { n.write("second") },
