@@ -1,28 +1,81 @@
-# The suites of scripts/test, which defines the functions that run commands and record their results.
+# How the suites of scripts/suites.txt run. scripts/test defines the functions that run commands and record results.
 # A suite records its results by tests or check. It returns another status than 0 if it couldn't run its tests.
 # shellcheck shell=bash
 
-# "make check": the scenarios, and the tests of the packages that scripts/changed chooses.
-suite_check() {
-  local tree own packages
-  tree=$(scripts/changed --tree) && own=$(scripts/changed --own) && packages=$(scripts/changed) || return
-  beside suite_scenarios
-  check gofmt formatted
-  # shellcheck disable=SC2086 # one word for each package
-  [ -z "$own" ] || beside check vet plain go vet $own
-  if [ -n "$packages" ]; then
-    without=$(unit_packages | grep -vxF -e "$packages") plain units unit -short
+# named SUITE prints the tests that the table names for a suite, and matching TESTS a pattern for just these.
+named() { words suite "$1" tests; }
+matching() { echo "^(${1// /|})\$"; }
+
+# --- The quick tier
+
+# "make test". Most of its tests wait, so they start first, and the compiler gets the time that they leave.
+suite_quick() {
+  local except
+  local -x SHOAL_TEST_PROGRAMS
+  SHOAL_TEST_PROGRAMS=$(programs_of $(sets_of quick) | xargs)
+  [ "$(id -u)" != 0 ] || unshare --net --mount true || {
+    echo "test: root may not create namespaces here, as in most containers: use a virtual machine, or another user" >&2
+    return 1
+  }
+  except=$(words suite quick except)
+  without=$(printf './%s\n' $except) plain compiling 'the tests' download_for_tests ||
+    { echo "test: can't load the tests' packages. If modules are missing, check the network and 'go env GOPROXY'" >&2; return 1; }
+  without=$(printf './%s\n' $except) beside plain quick_units
+  omit "the unit tests of $(wc -w <<<"$except") packages, such as ${except%% *} (see scripts/suites.txt): make test-unit"
+  beside quick_scenarios .
+  if [ "$(id -u)" = 0 ]; then
+    build_e2e && quick_lab || return
+    omit 'the other tests on the lab, the generated days, and a guest with IPVS: make test-full'
   else
-    echo "test: no file has changed, so no unit test runs: 'make test-unit' runs them all"
+    omit 'a lab of three nodes, with names, a virtual IP, a published port, a killed replica and node: make test, as root'
+    omit 'more tests on that lab, the generated days, and a guest with IPVS: make test-full, as root'
   fi
-  passes=$tree
+  omit "the linters, the race detector and the slow suites: make test-all, or single suites of 'make help'"
 }
 
-# "make test". It compiles in one way only. End-to-end tests mostly wait, so the other suites run beside them.
+download_for_tests() {
+  local packages
+  packages=$(unit_packages) && go list -deps -test $packages ./integration ./integration/scenarios >/dev/null
+}
+
+quick_units() { at_once=6 units unit -short -toolexec 'nice -n 5' "$@"; } # [FLAG...]
+
+quick_lab() {
+  local names
+  names=$(named quick)
+  want=$names e2e e2e "$(sed 's#/#$/^#g; s/ /$|^/g; s/.*/^&$/' <<<"$names")" -test.short -test.parallel 1
+}
+
+quick_scenarios() { # PATTERN; the tests in $want must run
+  if PATH=$PATH:/usr/sbin unshare --map-root-user --net --mount ip link add type veth 2>/dev/null; then
+    plain uncached tests scenarios go_test ./integration/scenarios "$1"
+  else
+    omit "the scenarios, which need the program ip, and root or user namespaces: make test, as root"
+  fi
+}
+
+# "make check": the tests of the packages in $changed, the scenarios that the table names, and those that have changed.
+suite_check() {
+  local own main others
+  local -x SHOAL_TEST_PROGRAMS
+  SHOAL_TEST_PROGRAMS=$(programs_of $(sets_of check) | xargs)
+  passes=$(scripts/changed --tree) && own=$(scripts/changed --own) || return
+  main=$(named check) && others=$(scripts/changed --files | sed -n 's#^integration/scenarios/testdata/\(.*\)\.txtar$#\1#p') || return
+  [ -z "$own" ] ||
+    want=$(printf 'TestScenarios/%s ' $main) beside quick_scenarios "^TestScenarios\$/$(matching "$(xargs <<<"$main $others")")"
+  check gofmt formatted
+  # shellcheck disable=SC2086 # one word for each package
+  [ -z "$own" ] || beside check vet plain roomy go vet $own
+  without=$(unit_packages | grep -vxF -e "$changed") plain quick_units -parallel 4
+  omit 'the other packages and scenarios, and the lab: make test'
+}
+
+# --- The full tier
+
+# "make test-full". It compiles in one way only. End-to-end tests mostly wait, so the other suites run beside them.
 # CI adds the other parts, e2e:own and vm:rest.
-suite_short() {
+suite_full() {
   passes=$(scripts/changed --tree)
-  scripts/setup vm || return
   beside beside_e2e
   in_turn build_e2e && suite_e2e shared && finish
 }
@@ -62,14 +115,15 @@ suite_scenarios() { plain uncached tests scenarios go_test "$(go list ./integrat
 
 # New days and the known failures. Here the scenarios' agents also have the race detector.
 suite_days() {
-  local names='TestNewDays TestDaysInLab TestKnownFailures'
+  local names
+  names=$(named days)
   want=$names slow plain tests days go_test ./integration/days "${names// /|}" -timeout 3h
   uncached tests days go_test ./integration/scenarios . -race -parallel 4
 }
 
 # --- Tests on this machine's kernel
 
-suite_unit() { plain compile compile_units && plain units unit -short; }
+suite_unit() { plain compile_units && plain units unit -short; }
 
 # The short tests with the race detector, and the labs whose agents have it. It would only slow down packages without
 # goroutines and locks, those that only compute, and the tests that read the manual. They have it in unit-long.
@@ -79,7 +133,7 @@ suite_race() {
     [[ ! $dir =~ ^\./(control/state|spec|stack|cmd/shoal)$ ]] && grep -qE '^\s+go |\.Go\(|"sync' "$dir"/*.go || echo "$dir"
   done)
   names=$(grep -ohE '^func Test\w+ForRaces' integration/*_test.go | cut -c6-)
-  compile make -s bin/race/shoal && build_e2e && without=$sequential compile compile_units -race || return
+  compile bin/race/shoal make -s bin/race/shoal && build_e2e && without=$sequential compile_units -race || return
   want=$(xargs <<<"$names") SHOAL_RACE=$SHOAL_BIN/race/shoal beside e2e race "^($(paste -sd'|' <<<"$names"))\$"
   without=$sequential units race -race -short
   finish 1
@@ -92,23 +146,24 @@ suite_upgrade() {
   for dir in control/state integration; do
     names=$(tests_calling 'versionstest.Need(t)' "$dir"/*_test.go | paste -sd' ')
     case $dir in
-      integration) want=$names e2e upgrade "^(${names// /|})\$" -test.parallel 2;;
-      *) want=$names plain uncached tests upgrade go_test "./$dir" "^(${names// /|})\$";;
+      integration) want=$names e2e upgrade "$(matching "$names")" -test.parallel 2;;
+      *) want=$names plain uncached tests upgrade go_test "./$dir" "$(matching "$names")";;
     esac
   done
 }
 
 # The releases' own scenarios and days against today's code, and days that span an upgrade.
 suite_behaviour() {
-  local packages names='TestReleasedScenarios TestReleasedDays TestSpanningDays TestUpgradeChoices'
+  local packages names
+  names=$(named behaviour)
   packages=$(go list ./integration/... | grep -E '/(scenarios|days)$')
   finish # the labs' nodes would be too slow beside a linter
-  want=$names SHOAL_TEST_RELEASES=1 plain uncached tests behaviour go_test "$packages" "^(${names// /|})\$" -p 1 -timeout 3h
+  want=$names SHOAL_TEST_RELEASES=1 plain uncached tests behaviour go_test "$packages" "$(matching "$names")" -p 1 -timeout 3h
 }
 
 # With the slow tests, and with five times as many cases in property tests.
 suite_unit-long() {
-  compile compile_units -race || return
+  compile_units -race || return
   slow units unit-long -race -timeout 45m -skip '^TestBrowser$' || return
   large_page
 }
@@ -122,8 +177,8 @@ large_page() {
 
 units() { # LABEL [FLAG...]
   # Those that wait longest go first, else the last of them runs alone at the end.
-  local first='^\./(client|control|control/state|fastpath/tc|(ingress|vip)/nft|overlay/vxlan|runtime/process|ui'
-  first+='|agent|agent/internal/runner|dataplane|dns|gossip|internal/feature/routes/server)$'
+  local first='fastpath/tc ingress/nft control overlay/vxlan gossip control/state vip/nft runtime/process dns dataplane'
+  first+=' internal/feature/routes/server agent/internal/runner internal/api/client agent ui'
   local all blind
   # Go's cache doesn't see what a test learns from the go command or from git, so these packages always run.
   blind=$(unit_packages | while read -r dir; do
@@ -131,7 +186,8 @@ units() { # LABEL [FLAG...]
   done)
   all=$(unit_packages | grep -vxF -e "$blind")
   [ -z "$blind" ] || beside uncached tests "$1" go_test "$blind" . -p 1 "${@:2}"
-  [ -z "$all" ] || tests "$1" go_test "$(grep -E "$first" <<<"$all"; grep -Ev "$first" <<<"$all")" . -p 4 "${@:2}"
+  first=$(printf './%s\n' $first)
+  [ -z "$all" ] || tests "$1" go_test "$(grep -xF -e "$all" <<<"$first"; grep -vxF -e "$first" <<<"$all")" . -p "${at_once:-4}" "${@:2}"
   [ -z "$blind" ] || finish 1
 }
 
@@ -141,9 +197,12 @@ unit_packages() {
     grep -Evx '\./integration(/scenarios|/days)?' | grep -vxF -e "${without:-}"
 }
 
-compile_units() { go list "$@" -test -export $(unit_packages) >/dev/null; }
+compile_units() { compile 'the unit tests' list_units "$@" >/dev/null; }
+list_units() { go list "$@" -test -export $(unit_packages); }
 
-go_test() { go test -json -vet=off -timeout 20m -run "$2" "${@:3}" $1; } # PACKAGES PATTERN [FLAG...]
+go_test() { # PACKAGES PATTERN [FLAG...]
+  roomy go test -json -vet=off -exec 'env -u GOGC' -timeout 20m -run "$2" "${@:3}" $1
+}
 
 # Each fuzz target tries new inputs. fuzz:10m gives each ten minutes, and fuzz:500x gives it 500 inputs.
 suite_fuzz() { slow plain fuzz "${1:-10000x}"; }
@@ -174,30 +233,6 @@ suite_e2e() {
   esac; done
 }
 
-# The files of integration, by the topic of their long tests. The topic "other" has all other files.
-declare -A topics=(
-  [addresses]='bird egress holder'
-  [attached]='cni engine engineprune podman'
-  [containers]='backup container examples image inside isolation outlive ownnet registry volume volumemove'
-  [data]='data datamembers dataunpinned stableclusters'
-  [docker]='differential docker dockernode dockerstacks dockerterminal'
-  [faults]='calm chaos files large names quiet readdress service'
-  [network]='attack causes compare encrypted encryptlater fastpath firewalladvice flood multicast offload outside plaintcp scenes sceneupgrade sockets stable'
-  [routes]='canary proxy routecerts routeorders'
-  [door]='door login'
-  [mesh]='distance mesh meshcopy meshguest meshhome meshupgrade power'
-  [nat]='meshchaos'
-)
-
-# topic_of FILE prints the topic of a file of integration.
-topic_of() {
-  local topic name=${1##*/}
-  for topic in "${!topics[@]}"; do
-    [[ " ${topics[$topic]} " != *" ${name%_test.go} "* ]] || { echo "$topic"; return; }
-  done
-  echo other
-}
-
 # End-to-end tests that call long. long:routes runs one topic, and long:2/4 the second of four parts.
 suite_long() {
   local part=${1:-1/1} names file
@@ -206,7 +241,7 @@ suite_long() {
   else
     names=$(for file in integration/*_test.go; do [ "$(topic_of "$file")" != "$part" ] || tests_calling 'long(t)' "$file"; done)
   fi
-  [ -n "$names" ] || { echo "test: long:$part has no tests: name a part like 2/4, or one of ${!topics[*]} other" >&2; return 1; }
+  [ -n "$names" ] || { echo "test: long:$part has no tests: name a part like 2/4, or one of $(parts_of long)" >&2; return 1; }
   build_e2e && slow e2e long "^($(paste -sd'|' <<<"$names"))\$"
 }
 
@@ -215,36 +250,41 @@ suite_data() { build_e2e && SHOAL_DATA_ROUNDS=${1:-${SHOAL_DATA_ROUNDS:-50}} slo
 
 # Docker's newest command line, Compose, nerdctl and Traefik's provider, with what Debian has of other clients.
 suite_clients() {
-  scripts/setup clients && build_e2e && build_docker &&
-    plain compile go build -C integration/clients -o "$PWD/bin/clients/traefik" ./traefik &&
-    plain compile go build -C integration/nerdctl -o "$PWD/bin/clients/nerdctl" github.com/containerd/nerdctl/v2/cmd/nerdctl || return
+  build_e2e && build_docker &&
+    plain compile traefik go build -C integration/clients -o "$PWD/bin/clients/traefik" ./traefik &&
+    plain compile nerdctl go build -C integration/nerdctl -o "$PWD/bin/clients/nerdctl" github.com/containerd/nerdctl/v2/cmd/nerdctl || return
   # Debian has only Compose 1. Without a newer one, TestCompose is skipped.
   [ -e bin/clients/conda/bin/docker-compose ] || ! command -v micromamba >/dev/null ||
     micromamba create -q -y -p "$PWD/bin/clients/conda" -c conda-forge docker-compose >/dev/null
   PATH=$PWD/bin/clients:$PATH SHOAL_CLIENTS=$PWD/bin/clients \
-    slow e2e clients '^Test(DockerCommand|Clients|Compose|Ansible|LikeSwarm|Nerdctl)$'
+    slow e2e clients "$(matching "$(named clients)")"
 }
 
 # The command for Windows, under Wine.
 suite_windows() {
-  scripts/setup windows && build_e2e && GOOS=windows GOARCH=amd64 plain compile go build -o "$work/shoal.exe" ./cmd/shoal || return
-  SHOAL_WINDOWS=$work/shoal.exe e2e windows '^TestWindows$'
+  build_e2e && GOOS=windows GOARCH=amd64 plain compile shoal.exe go build -o "$work/shoal.exe" ./cmd/shoal || return
+  SHOAL_WINDOWS=$work/shoal.exe e2e windows "$(matching "$(named windows)")"
 }
 
 # Records anew what a swarm of Debian's dockerd answers: see integration/testdata/swarm. It is no part of "all".
 suite_swarm() {
-  scripts/setup clients swarm && build_docker || return
-  PATH=$PWD/bin/clients:$PATH scripts/with-swarm go test -json -count 1 -timeout 30m -run '^TestLikeSwarm$' ./integration 2>&1 |
+  build_docker || return
+  PATH=$PWD/bin/clients:$PATH scripts/with-swarm go test -json -count 1 -timeout 30m -run "$(matching "$(named swarm)")" ./integration 2>&1 |
     record -label swarm || failed=1
 }
 
 build_docker() {
-  plain compile go build -C integration/clients -gcflags=github.com/docker/cli/cmd/docker=-lang=go1.26 \
+  plain compile docker go build -C integration/clients -gcflags=github.com/docker/cli/cmd/docker=-lang=go1.26 \
     -o "$PWD/bin/clients/docker" github.com/docker/cli/cmd/docker
 }
 
 build_e2e() {
-  [ -e "$work/e2e.test" ] || plain compile go test -c -vet=off -ldflags=-w -o "$work/e2e.test" ./integration
+  [ -e "$work/e2e.test" ] || plain test_binary integration "$work/e2e.test"
+}
+
+test_binary() { # DIRECTORY FILE
+  compile "the tests of $1" go list -test -export "./$1" >/dev/null && # go test doesn't name what it compiles
+    compile "the tests of $1" go test -c -vet=off -ldflags=-w -o "$2" "./$1"
 }
 
 e2e() { tests "$1" e2e_test ./integration "${@:2}"; } # LABEL PATTERN [FLAG...]
@@ -262,44 +302,27 @@ tests_calling() {
 
 # vm:ipvs runs a cluster with IPVS, and vm:rest what needs the other modules.
 suite_vm() {
-  local ipvs='integration:TestFirstLight TestPublishedPort TestPortsAtTheGateway'
-  local rest=('integration:TestEncryptedTraffic' 'vip/nft:TestConformance:^traffic$/^sctp' 'runtime/volume:TestNFS TestCIFS')
+  local ipvs rest
   case ${1:-} in
-    '') guests vm "$ipvs" -- "${rest[@]}";;
-    ipvs) guests vm "$ipvs" --;;
-    rest) guests vm "${rest[0]}" -- "${rest[@]:1}";;
-    *) echo "test: unknown part vm:$1: use ipvs or rest" >&2; false;;
+    '')
+      mapfile -t ipvs < <(lines suite vm:ipvs tests)
+      mapfile -t rest < <(lines suite vm:rest tests; lines suite vm:rest beside)
+      guests vm "${ipvs[@]}" -- "${rest[@]}";;
+    *) guests_of "vm:$1" vm;;
   esac
 }
 
-# What production.md advises, on IPVS, and the scenes of both data paths. CI runs it for each change of the data plane.
-suite_advised() { slow guests advised 'integration:TestAdvisedSetUp' 'integration:TestScenes' --; }
+suite_advised() { slow guests_of advised advised; }
 
-# vm-long:cluster runs the tests of clusters with IPVS, vm-long:scenes those of both data paths, and vm-long:rest the others.
 suite_vm-long() {
   local part
-  for part in ${1:-cluster scenes rest}; do case $part in
-    scenes) # A guest is too slow to build a release.
-      slow plain compile go test -count 1 -run '^TestBeforeMesh$' ./internal/testkit/versionstest &&
-        slow guests vm-long 'integration:TestAllScenes' -- 'integration:TestUpgradeKeepsConnections';;
-    cluster)
-      slow guests vm-long \
-        'integration:TestIPVSUnderLoad TestAKilledReplicaIsReplaced TestRequests' \
-        -- \
-        'integration:TestCanaryIPVS';;
-    rest)
-      slow guests vm-long \
-        'integration:TestLimits TestContainersInGuest TestMulticast TestBackendsOutside TestLANInGuest TestMeshInKernel' \
-        -- \
-        'integration:TestLANAtHome TestMeshAtHome TestAddressAtASlowProviderThatTranslates' \
-        'fastpath/tc:TestOnePortAgain TestResets TestSockets TestReplicaIsGone TestReplicaGoesWhileConnecting:^(busy|at_once|other=1)$' \
-        'vip/ipvs' \
-        "ingress/nft:$ingress_tests TestRemoval TestPrivate TestBeside TestAnotherVersion:^ipvs\$";;
-    *) echo "test: unknown part vm-long:$part: use cluster, scenes or rest" >&2; false;;
-  esac || return; done
+  for part in ${1:-$(parts_of vm-long)}; do
+    # A guest is too slow to build a release.
+    [ "$part" != scenes ] ||
+      slow plain compile 'an old release' go test -count 1 -run '^TestBeforeMesh$' ./internal/testkit/versionstest || return
+    slow guests_of "vm-long:$part" vm-long || return
+  done
 }
-ingress_tests='TestIngress TestSamePort TestBulk TestEnds TestLocalAndHost TestNoBackend'
-ingress_tests+=' TestFloatingPorts TestHandover TestEgress'
 
 # The data path on Debian's kernels, over virtio-net: see docs/design/vms.md. kernels:6.12 runs one kernel. kernels:6.12/cluster
 # runs only its end-to-end tests, kernels:6.12/fast those of the fast path, and kernels:6.12/rest the others.
@@ -308,29 +331,27 @@ suite_kernels() {
   IFS=/ read -r kernels parts <<<"${1:-${KERNELS:-6.1 6.12}}"
   for kernel in $kernels; do
     machine=(--kernel "$kernel" --cables 4)
-    for part in ${parts:-cluster fast rest}; do case $part in
-      cluster) # TestFullConntrack changes a limit of its machine, and so comes last.
-        slow guests "kernel-$kernel" \
-          'integration:TestDefaults' 'integration:TestPlainTCP' 'integration:TestFullConntrack' -- 'integration:TestFastPathChangesOnlySpeed';;
-      fast) slow guests "kernel-$kernel" 'fastpath/tc:Test[A-P].*' -- 'fastpath/tc:Test[^A-P].*';;
-      rest)
-        slow guests "kernel-$kernel" 'vip/ipvs' 'overlay/vxlan:TestKernelConforms TestDropsAreCounted TestEncrypted TestEncryptedHandshakeIsLost TestConverted TestSourceChanges' -- \
-          "ingress/nft:$ingress_tests:^ipvs\$";;
-      *) echo "test: unknown part kernels:$kernel/$part: use cluster, fast or rest" >&2; false;;
-    esac || return; done
+    for part in ${parts:-cluster fast rest}; do slow guests_of "kernels:6.12/$part" "kernel-$kernel" || return; done
   done
+}
+
+# guests_of SUITE[:PART] LABEL runs the jobs that the table has for it.
+guests_of() {
+  local jobs
+  mapfile -t jobs < <(lines suite "$1" tests; echo --; lines suite "$1" beside)
+  [ "${jobs[0]}" != -- ] || { echo "test: unknown part $1: use one of $(parts_of "${1%%:*}")" >&2; return 1; }
+  guests "$2" "${jobs[@]}"
 }
 
 # guests LABEL JOB... -- JOB... runs two guests at the same time, or one if no job follows.
 guests() {
   local label=$1 job first=()
   shift
-  scripts/setup vm || return
   for job; do
     job=${job%%:*}
     [ "$job" != integration ] || { build_e2e && ln -f "$work/e2e.test" "$work/integration.guest"; } || return
     [ "$job" = -- ] || [ -e "$work/${job//\//-}.guest" ] ||
-      plain compile go test -c -vet=off -ldflags=-w -o "$work/${job//\//-}.guest" "./$job" || return
+      plain test_binary "$job" "$work/${job//\//-}.guest" || return
   done
   finish # no linter runs beside a guest
   while [ "$1" != -- ]; do first+=("$1"); shift; done
@@ -345,11 +366,21 @@ guest() {
   local label=$1 out n=0 job dir names subtests
   shift
   out=$(mktemp -d "$work/guest.XXXXXX")
-  boot "$@" | awk -v dir="$out" 'BEGIN { n = 1 } /^vm-job [0-9]+$/ { n = $2; next } { print >(dir "/" n) }'
+  boot "$@" | follow_guest "$label" | awk -v dir="$out" 'BEGIN { n = 1 } /^vm-job [0-9]+$/ { n = $2; next } { print >(dir "/" n) }'
   for job; do
     IFS=: read -r dir names subtests <<<"$job"
     touch "$out/$((++n))" # the guest may have ended before the job
     want=${names/*\[*/} tests "$label" guest_test "./$dir" '' "$out/$n" "$subtests"
+  done
+}
+
+# follow_guest LABEL passes a guest's output on, and shows its test as progress.
+follow_guest() {
+  local line LC_ALL=C
+  doing "$1: a guest boots"
+  while IFS= read -r line || [ -n "$line" ]; do
+    [[ $line != *'=== RUN '* ]] || doing "$1: a guest runs ${line##* }"
+    printf '%s\n' "$line"
   done
 }
 
@@ -384,17 +415,17 @@ suite_demo() {
   stop; running=()
 }
 
-suite_package() { scripts/setup package || return; check package scripts/test-package; }
+suite_package() { check package scripts/test-package; }
 # On machines with systemd. systemd:install,reboot runs these parts of scripts/test-systemd.
 # shellcheck disable=SC2046 # one word for each part
 suite_systemd() { finish; check systemd scripts/test-systemd $(tr , ' ' <<<"${1:-}"); }
-suite_compose() { scripts/setup compose || return; check compose scripts/test-compose; }
-suite_vms() { scripts/setup vm vms || return; finish; check vms scripts/test-vms; }
+suite_compose() { check compose scripts/test-compose; }
+suite_vms() { finish; check vms scripts/test-vms; }
 
 # The manifest, at a real API server, which takes minutes to build.
 suite_kubernetes() {
   local module=deploy/kubernetes/test bin=$PWD/bin/kubernetes
-  plain compile go build -C $module -o "$bin/etcd" go.etcd.io/etcd/server/v3 &&
-    plain compile go build -C $module -o "$bin/" k8s.io/kubernetes/cmd/kube-apiserver || return
+  plain compile etcd go build -C $module -o "$bin/etcd" go.etcd.io/etcd/server/v3 &&
+    plain compile kube-apiserver go build -C $module -o "$bin/" k8s.io/kubernetes/cmd/kube-apiserver || return
   SHOAL_KUBERNETES=$bin plain go test -C $module -json -count 1 . 2>&1 | record -label kubernetes || failed=1
 }

@@ -42,7 +42,11 @@ func TestDocs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.makefile = string(makefile)
+	suites, err := os.ReadFile(repo + "scripts/suites.txt") // the Makefile has a target for each
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.makefile = string(makefile) + regexp.MustCompile(`(?m)^suite ([^: ]+) `).ReplaceAllString(string(suites), "test-$1:")
 	commands := 0
 	for path, text := range pages {
 		name := strings.TrimPrefix(path, repo)

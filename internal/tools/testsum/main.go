@@ -5,10 +5,11 @@
 //	go test -json -run TEST PACKAGE | testsum -results FILE -label unit -second
 //	testsum -results FILE -label gofmt -status 0
 //	testsum -results FILE -compiling 12
+//	testsum -results FILE -omitted 'the lab: make test-full'
 //	testsum -results FILE -total
 //
-// With -total it exits with 1 when a test or a build failed, or when no test ran. With SHOAL_TEST_STRICT set, a skip
-// that skips.go doesn't list is a failure.
+// With -total it exits with 1 when a test or a build failed, or when no test ran. In a strict run, a skip that
+// scripts/suites.txt doesn't list is a failure.
 package main
 
 import (
@@ -22,6 +23,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 type event struct {
@@ -37,8 +40,9 @@ const module = "github.com/shoalnet/shoal/"
 
 // rules say what fails a run, besides a failed test.
 type rules struct {
-	strict bool     // a skip that isn't listed
-	want   []string // one of these tests didn't run
+	strict  bool // a skip that isn't allowed
+	allowed []allowedSkip
+	want    []string // one of these tests didn't run
 }
 
 func main() {
@@ -51,6 +55,8 @@ func main() {
 	again := flag.String("again", "", "the file that gets the failed tests to run again")
 	second := flag.Bool("second", false, "this run repeats one failed test, and only labels its failure")
 	compiling := flag.Int("compiling", -1, "record these seconds of compiling, and read nothing")
+	omitted := flag.String("omitted", "", "record this line about tests that don't run, and read nothing")
+	packages := flag.Int("packages", 0, "how many packages the run has, for its progress")
 	flag.Parse()
 
 	ok := true
@@ -63,10 +69,18 @@ func main() {
 		}
 	case *compiling >= 0:
 		err = appendRun(*file, run{Compiling: *compiling})
+	case *omitted != "":
+		err = appendRun(*file, run{Omitted: *omitted})
 	case *status >= 0:
 		err = appendRun(*file, check(*label, *status))
 	default:
-		r := read(os.Stdin, *label, rules{strict: os.Getenv("SHOAL_TEST_STRICT") != "", want: strings.Fields(*want)})
+		var allowed []allowedSkip
+		allowed, err = readSkips("scripts/suites.txt")
+		if err != nil {
+			break
+		}
+		must := rules{strict: needtest.Strict(), allowed: allowed, want: strings.Fields(*want)}
+		r := follow(os.Stdin, *label, must, newProgress(*label, *packages))
 		r.Second = *second
 		if err = appendRun(*file, r); err == nil && *again != "" {
 			err = os.WriteFile(*again, []byte(r.toRepeat()), 0o644)
@@ -90,11 +104,11 @@ func check(label string, status int) run {
 	return run{Label: label, Passed: 1}
 }
 
-func read(in io.Reader, label string, must rules) run {
-	c := run{Label: label, Seconds: map[string]float64{}}
+// follow reads the events of a run until it ends, and returns its result.
+func follow(in io.Reader, label string, must rules, shown *progress) run {
+	c := run{Label: label, Seconds: map[string]float64{}, Reasons: map[string]string{}}
 	out := map[string][]string{}
-	skips := map[string]int{} // by reason
-	cached := 0               // packages
+	cached := 0 // packages
 	sc := bufio.NewScanner(in)
 	sc.Buffer(make([]byte, 1<<20), 16<<20)
 	failedIn := map[string]bool{}
@@ -133,7 +147,7 @@ func read(in io.Reader, label string, must rules) run {
 					c.Failed++ // the package itself: a panic, a leak, a time-out
 					fmt.Print(strings.Join(out[key], ""))
 				}
-				continue
+				break
 			}
 			test := strings.TrimPrefix(key, module)
 			if e.Elapsed >= 1 && !strings.Contains(e.Test, "/") {
@@ -152,10 +166,10 @@ func read(in io.Reader, label string, must rules) run {
 				c.Failures = append(c.Failures, failure{Test: test, Output: excerpt(out[key])})
 			case "skip":
 				said := strings.Join(out[key], "")
-				allowed := findAllowed(label, test, said)
+				allowed := findAllowed(must.allowed, label, test, said)
 				if allowed == nil && must.strict {
 					c.Failed++
-					fmt.Printf("\n=== SKIPPED %s, which internal/tools/testsum/skips.go doesn't list\n%s\n", key, said)
+					fmt.Printf("\n=== SKIPPED %s, which scripts/suites.txt doesn't list\n%s\n", key, said)
 					break
 				}
 				c.Skipped++
@@ -163,13 +177,14 @@ func read(in io.Reader, label string, must rules) run {
 					c.Deferred = append(c.Deferred, test)
 				}
 				if allowed != nil {
-					skips[allowed.reason]++
+					c.Reasons[test] = allowed.reason
 				} else {
-					skips[test+": "+lastMessage(out[key])]++
+					c.Reasons[test] = reasonOf(lastMessage(out[key]))
 				}
 			}
 			delete(out, key)
 		}
+		shown.update(e, &c, begun)
 	}
 	// What was killed, or whose machine was, has no end: that is one.
 	for _, key := range slices.Sorted(maps.Keys(begun)) {
@@ -187,9 +202,6 @@ func read(in io.Reader, label string, must rules) run {
 	if c.Passed+c.Failed+c.Skipped == 0 {
 		c.Failed++
 		fmt.Printf("\n=== NO TEST RAN in %s\n", label)
-	}
-	for _, reason := range slices.Sorted(maps.Keys(skips)) {
-		fmt.Printf("skip %s %4d  %s\n", label, skips[reason], reason)
 	}
 	if cached > 0 {
 		fmt.Printf("ok   %s: %d packages are unchanged since their tests passed\n", label, cached)

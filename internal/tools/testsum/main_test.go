@@ -49,6 +49,18 @@ func TestCrashIsInTheSummary(t *testing.T) {
 	}
 }
 
+func read(in io.Reader, label string, must rules) run { return follow(in, label, must, nil) }
+
+// asRoot returns the rules of a strict run.
+func asRoot(t *testing.T) rules {
+	t.Helper()
+	allowed, err := readSkips(tableFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rules{strict: true, allowed: allowed}
+}
+
 // counts returns how many tests passed, failed and were skipped.
 func counts(r run) [3]int { return [3]int{r.Passed, r.Failed, r.Skipped} }
 
@@ -77,16 +89,44 @@ func TestOnlyListedSkipsPass(t *testing.T) {
 		if c.listed {
 			want = [3]int{0, 0, 1}
 		}
-		if got := counts(read(oneTest(c.pkg, c.test, "skip", c.message), c.label, rules{strict: true})); got != want {
+		if got := counts(read(oneTest(c.pkg, c.test, "skip", c.message), c.label, asRoot(t))); got != want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
-	for _, a := range allowedSkips {
-		if a.message == "" || a.reason == "" {
-			t.Errorf("%+v lacks a message or a reason", a)
-		}
-		findAllowed("", "", a.message) // panics for a wrong pattern
-		matches(a.tests, "")
+}
+
+func TestSummarySaysWhatDidNotRun(t *testing.T) {
+	user := rules{allowed: asRoot(t).allowed}
+	_, out := summaryOf(t,
+		read(oneTest("p", "TestA", "skip", "a_test.go:3: needs root"), "unit", user),
+		read(oneTest("p", "TestB", "skip", "b_test.go:4: mount: operation not permitted"), "unit", user),
+		read(oneTest("p", "TestC", "skip", "needs the program dig: runs in make test-full"), "unit", user),
+		read(oneTest("p", "TestD", "skip", "d_test.go:5: no moon"), "unit", user),
+		read(oneTest("p", "TestE", "skip", "slow: runs in make test-unit-long"), "unit", user),
+		read(oneTest("p", "TestE", "pass", ""), "unit-long", user),
+		run{Omitted: "the guest: make test-full"})
+	const want = `
+Not run:
+  tests that need another program (1): make test-full
+  tests that need root (2): run the same command as root
+  tests with another reason (1): no moon
+  the guest: make test-full
+
+1 passed, 0 failed, 5 skipped
+`
+	if !strings.HasSuffix(out, want) {
+		t.Error(out)
+	}
+}
+
+func TestProgressSaysHowFar(t *testing.T) {
+	t.Setenv("SHOAL_PROGRESS", t.TempDir())
+	p := newProgress("unit", 3)
+	follow(io.MultiReader(oneTest("a", "TestA", "pass", ""), oneTest("b", "TestB", "fail", ""), strings.NewReader(
+		`{"Action":"pass","Package":"a"}`+"\n"+`{"Action":"start","Package":"c"}`)), "unit", rules{}, p)
+	line, err := os.ReadFile(p.file)
+	if want := "unit: 1 tests have passed and 1 have FAILED, 1 of 3 packages are done; now c\n"; string(line) != want {
+		t.Errorf("got %q, %v", line, err)
 	}
 }
 
@@ -102,7 +142,7 @@ func TestSelectionMustMatch(t *testing.T) {
 func TestEveryTestRunsSomewhere(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "results")
 	add := func(label string, events io.Reader) {
-		if err := appendRun(file, read(events, label, rules{strict: true})); err != nil {
+		if err := appendRun(file, read(events, label, asRoot(t))); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,60 +1,74 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 )
 
-// allowedSkip says where a test may be skipped, and why.
+// allowedSkip says where a test may be skipped without failing a run as root, and why.
 type allowedSkip struct {
-	suites  string // regular expression for the whole label of the run
-	tests   string // regular expression for the start of "PACKAGE TEST"; the package is relative to the module
-	message string // part of what the test says when it skips
-	reason  string
+	labels  *regexp.Regexp // of the runs
+	tests   *regexp.Regexp // "PACKAGE TEST"; the package is relative to the module
+	message string         // part of what the test says when it skips
+	reason  string         // completes "tests …", and has a colon before the command that runs them
 	// optional is set if "make test-all" may end without having run the test.
 	optional bool
 }
 
-// allowedSkips lists the skips that don't fail a run as root.
-var allowedSkips = []allowedSkip{
-	{suites: "e2e", tests: "integration ", message: "takes minutes", reason: "slow: runs in make test-long or test-vm-long"},
-	{suites: "scenarios", message: "runs in make test-days", reason: "slow: runs in make test-days"},
-	{suites: "scenarios|days", message: "runs in make test-behaviour", reason: "builds releases: runs in make test-behaviour"},
-	{suites: "e2e|unit|race", message: "runs in make test-upgrade", reason: "builds old versions: runs in make test-upgrade"},
-	{suites: "unit|race", message: "runs in make test-unit-long", reason: "slow: runs in make test-unit-long"},
-	{suites: "e2e", tests: "integration Test(Clients|Compose|Ansible|LikeSwarm|Nerdctl)$", message: "test-clients",
-		reason: "the clients take minutes to build: runs in make test-clients"},
-	{suites: "e2e", tests: "integration TestWindows$", message: "test-windows",
-		reason: "Wine is large: runs in make test-windows"},
-	{suites: "clients", tests: "integration TestCompose$", message: "conda-forge", optional: true,
-		reason: "Compose 2 comes from conda-forge, by micromamba, which this machine can't use"},
-	{suites: "e2e", tests: "integration Test(Defaults|FullConntrack)$", message: "test-kernels",
-		reason: "needs a machine of its own: runs in make test-kernels"},
-	{suites: "e2e|long", tests: "integration ", message: "runs in the guest",
-		reason: "needs IPVS or AppArmor: runs in the guest"},
-	{suites: "unit(-long)?|race", tests: "vip/ipvs ", message: "needs IPVS", reason: "needs IPVS: runs in the guest"},
-	{suites: "unit(-long)?|race", tests: `ingress/nft \w+/ipvs`, message: "no IPVS", reason: "needs IPVS: runs in the guest"},
-	{suites: "unit(-long)?|race", tests: "(vip|ingress)/nft ", message: "SCTP", reason: "needs SCTP: runs in the guest"},
-	{suites: "unit(-long)?|race", tests: "runtime/volume Test(NFS|CIFS)$", message: "needs a kernel with",
-		reason: "needs the kernel's file servers: runs in the guest"},
-	{suites: ".*", tests: "(fastpath/tc|integration) ", message: "the kernel has no host bypass", optional: true,
-		reason: "the host bypass needs a newer kernel than this one"},
-	{suites: "unit(-long)?|race", tests: "internal/kernel/nft ", message: "the kernel lacks these tables", optional: true,
-		reason: "this kernel was built without a table of iptables-legacy"},
-	{suites: "unit(-long)?|race", tests: "stack TestRecord$", message: "only with -record", optional: true,
-		reason: "it checks nothing, and writes the recorded answers anew"},
-	{suites: "unit(-long)?|race", tests: "stack Fuzz", message: "it could read any file", optional: true,
-		reason: "the fuzzer's input names a file of the machine"},
+// readSkips returns the skips that the table of suites allows.
+func readSkips(file string) ([]allowedSkip, error) {
+	rows, err := readTable(file)
+	if err != nil {
+		return nil, err
+	}
+	var skips []allowedSkip
+	for _, r := range rows {
+		for _, line := range r.keys["skip"] {
+			skip, err := parseSkip(r, line)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %s: skip %s: %w", file, r.name, line, err)
+			}
+			skips = append(skips, skip)
+		}
+	}
+	return skips, nil
+}
+
+func parseSkip(r row, line string) (allowedSkip, error) {
+	cells := strings.Split(line, " ; ")
+	if len(cells) != 4 || cells[2] == "" {
+		return allowedSkip{}, errors.New("write RUNS ; PACKAGE TEST ; MESSAGE ; WHY")
+	}
+	labels, wrongLabels := regexp.Compile("^(" + cells[0] + ")$")
+	tests, wrongTests := regexp.Compile("^(" + cells[1] + ")$")
+	skip := allowedSkip{labels: labels, tests: tests, message: cells[2], reason: "that " + cells[3], optional: r.kind == "optional"}
+	if !skip.optional {
+		skip.reason += ": make test-" + r.name
+	}
+	return skip, errors.Join(wrongLabels, wrongTests)
 }
 
 // findAllowed returns the entry that allows a skip, or nil.
-func findAllowed(label, test, message string) *allowedSkip {
-	for i, a := range allowedSkips {
-		if strings.Contains(message, a.message) && matches("^("+a.suites+")$", label) && matches("^"+a.tests, test) {
-			return &allowedSkips[i]
+func findAllowed(skips []allowedSkip, label, test, message string) *allowedSkip {
+	for i, a := range skips {
+		if strings.Contains(message, a.message) && a.labels.MatchString(label) && a.tests.MatchString(test) {
+			return &skips[i]
 		}
 	}
 	return nil
 }
 
-func matches(pattern, s string) bool { return regexp.MustCompile(pattern).MatchString(s) }
+var (
+	position    = regexp.MustCompile(`^\S+\.go:\d+: `)
+	lacksRights = regexp.MustCompile(`needs root|operation not permitted|permission denied`)
+)
+
+// reasonOf returns the reason for a skip that the table doesn't list, from the test's last message.
+func reasonOf(message string) string {
+	if lacksRights.MatchString(message) {
+		return "that need root: run the same command as root"
+	}
+	return "with another reason: " + position.ReplaceAllString(message, "")
+}

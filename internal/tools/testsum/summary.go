@@ -18,10 +18,13 @@ type run struct {
 	Ran, Deferred []string
 	Failures      []failure
 	Seconds       map[string]float64 // of the tests that took a second or more
+	Reasons       map[string]string  // for each skipped test
 	// Second is set if the run repeats a failed test. It isn't counted.
 	Second bool
 	// Compiling is the time of a build in seconds. Such a run has nothing else.
 	Compiling int
+	// Omitted is a line about tests that no run has tried. Such a run has nothing else.
+	Omitted string
 }
 
 // appendRun adds a run to the file with a single write, so that runs can end at the same time.
@@ -33,8 +36,8 @@ func appendRun(file string, r run) error {
 	return errors.Join(json.NewEncoder(f).Encode(r), f.Close())
 }
 
-// summarize prints the times, the failures, the counts of each label and their sum, and reports whether all is well.
-// With complete, a test that one run has skipped must have run in another.
+// summarize prints the times, the failures, the counts of each label, what didn't run, and the sum. It reports
+// whether all is well. With complete, a test that one run has skipped must have run in another.
 func summarize(w io.Writer, in io.Reader, complete bool) (bool, error) {
 	var labels []string
 	sums, ran, deferred := map[string]*run{}, map[string]bool{}, map[string]bool{}
@@ -77,7 +80,7 @@ func summarize(w io.Writer, in io.Reader, complete bool) (bool, error) {
 	for _, test := range slices.Sorted(maps.Keys(deferred)) {
 		if complete && !ran[test] {
 			all.Failed++
-			text = fmt.Appendf(text, "\n=== RAN IN NO SUITE %s: add it to one in scripts/suites.sh\n", test)
+			text = fmt.Appendf(text, "\n=== RAN IN NO SUITE %s: add it to one in scripts/suites.txt\n", test)
 		}
 	}
 	if firsts != "" {
@@ -87,6 +90,6 @@ func summarize(w io.Writer, in io.Reader, complete bool) (bool, error) {
 		s := sums[l]
 		text = fmt.Appendf(text, "\n%-20s %5d passed %4d failed %4d skipped", l, s.Passed, s.Failed, s.Skipped)
 	}
-	_, err := fmt.Fprintf(w, "%s\n\n%d passed, %d failed, %d skipped\n", text, all.Passed, all.Failed, all.Skipped)
+	_, err := fmt.Fprintf(w, "%s\n%s\n%d passed, %d failed, %d skipped\n", text, notRun(runs, ran), all.Passed, all.Failed, all.Skipped)
 	return all.Failed == 0 && all.Passed > 0, err
 }

@@ -81,8 +81,8 @@ ok "the playbook installs, joins and upgrades, leaves a mask, and stops at a loc
 
 boot node1
 # The machine lacks only three servers of those that the tests need: every other program is a link to true.
-install -D scripts/setup /run/node1/disk/root/scripts/setup
-programs=$(grep -oP '\bwant (?!openssh-server|redis-server|avahi-daemon)[a-z0-9.-]+ \K[^;]*' scripts/setup | xargs)
+install -Dt /run/node1/disk/root/scripts scripts/{setup,table.sh,progress.sh,suites.txt}
+programs=$(. scripts/table.sh && programs_of test | grep -vxE 'sshd|redis-server|avahi-daemon' | xargs)
 must node1 "mkdir /root/stubs; for p in go $programs; do ln -sf /bin/true /root/stubs/\$p; done; touch /usr/include/stdlib.h
   echo 'Acquire::Retries 0;' > /etc/apt/apt.conf.d/80-no-mirror"
 enabled() { on node1 'find /etc/systemd /etc/rc?.d -type l ! -name "K*" | sort'; }
