@@ -30,13 +30,13 @@ func runScenarios(t *testing.T, dir string) {
 		if err != nil {
 			return err
 		}
-		if callsDocker.Match(file.Comment) {
-			needtest.Programs(scenario, "docker")
+		for _, call := range callsProgram.FindAllSubmatch(file.Comment, -1) {
+			needtest.Programs(scenario, string(call[1]))
 		}
 		return setup(e)
 	}
 	testscript.Run(t, params)
 }
 
-// callsDocker matches a line that runs the docker command, by itself or through another verb.
-var callsDocker = regexp.MustCompile(`(?m)^(! )?((await|exec|exits|lose-answer|refuses|step) (.* )?)?docker `)
+// callsProgram matches a line that runs a program which a machine may lack, by itself or through another verb.
+var callsProgram = regexp.MustCompile(`(?m)^(?:! )?(?:(?:await|exec|exits|lose-answer|refuses|step) (?:.* )?)?(docker|curl) `)

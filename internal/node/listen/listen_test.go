@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 )
 
 func TestSocketGroup(t *testing.T) {
+	needtest.Root(t)
 	path := filepath.Join(t.TempDir(), "s")
 	ln, err := Unix("--socket", path)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/feature/plaintcp"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/reconcile"
 )
 
@@ -23,6 +24,7 @@ type node struct {
 }
 
 func newNode(t *testing.T) *node {
+	needtest.Root(t)
 	n := &node{T: t, netns: nltest.Prefix(t, "plain") + "node", cards: []string{"eth0"}, want: plaintcp.State{At: netip.MustParseAddrPort("192.0.2.1:4789")}}
 	nltest.Add(t, n.netns)
 	n.Kernel = New(Config{Instance: "shoal", Host: n.netns, Cards: func() []string { return n.cards }})

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
+	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -150,6 +151,7 @@ func deafen(t *testing.T, c syscall.Conn) {
 }
 
 func TestDeadMachine(t *testing.T) {
+	needtest.Root(t) // newer kernels let only root attach a filter to a TCP socket
 	limits := func(l *Limits) { l.Reach, l.LastReach = time.Second, 2*time.Second }
 	t.Run("new connection", func(t *testing.T) {
 		t.Parallel()
