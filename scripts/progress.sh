@@ -14,7 +14,8 @@ show_progress() {
 print_progress() {
   local file line
   for file in "$SHOAL_PROGRESS"/*; do
-    [ -e "/proc/${file##*/}" ] && read -r line 2>/dev/null <"$file" || continue
+    [ -e "/proc/${file##*/}" ] || rm -f "$file" # before another process gets its ID
+    read -r line 2>/dev/null <"$file" || continue
     printf '[%d:%02d] %s\n' $((SECONDS / 60)) $((SECONDS % 60)) "$line"
   done
 }

@@ -17,14 +17,16 @@ suite_quick() {
     echo "test: root may not create namespaces here, as in most containers: use a virtual machine, or another user" >&2
     return 1
   }
-  except=$(words suite quick except)
-  without=$(printf './%s\n' $except) plain compiling 'the tests' download_for_tests ||
+  except=$(unit_packages | grep -E "^\./($(words suite quick except | tr ' ' '|'))(/|\$)")
+  without=$except plain compiling 'the tests' download_for_tests ||
     { echo "test: can't load the tests' packages. If modules are missing, check the network and 'go env GOPROXY'" >&2; return 1; }
-  without=$(printf './%s\n' $except) beside plain quick_units
-  omit "the unit tests of $(wc -w <<<"$except") packages, such as ${except%% *} (see scripts/suites.txt): make test-unit"
+  without=$except beside plain quick_units
+  omit "the unit tests of $(wc -w <<<"$except") packages outside of the centre (scripts/suites.txt lists them): make test-unit"
   beside quick_scenarios .
   if [ "$(id -u)" = 0 ]; then
-    build_e2e && quick_lab || return
+    build_e2e || return
+    beside quick_lab "$(words suite quick beside)"
+    quick_lab "$(named quick)"
     omit 'the other tests on the lab, the generated days, and a guest with IPVS: make test-full'
   else
     omit 'a lab of three nodes, with names, a virtual IP, a published port, a killed replica and node: make test, as root'
@@ -40,10 +42,8 @@ download_for_tests() {
 
 quick_units() { at_once=6 units unit -short -toolexec 'nice -n 5' "$@"; } # [FLAG...]
 
-quick_lab() {
-  local names
-  names=$(named quick)
-  want=$names e2e e2e "$(sed 's#/#$/^#g; s/ /$|^/g; s/.*/^&$/' <<<"$names")" -test.short -test.parallel 1
+quick_lab() { # TESTS
+  want=$1 e2e e2e "$(sed 's#/#$/^#g; s/ /$|^/g; s/.*/^&$/' <<<"$1")" -test.short -test.parallel 1
 }
 
 quick_scenarios() { # PATTERN; the tests in $want must run
@@ -289,7 +289,7 @@ test_binary() { # DIRECTORY FILE
 
 e2e() { tests "$1" e2e_test ./integration "${@:2}"; } # LABEL PATTERN [FLAG...]
 e2e_test() {
-  (cd "$1" && go tool test2json -p integration -t "$work/e2e.test" -test.v=test2json -test.timeout 3h -test.run "${@:2}")
+  (cd "$1" && "$work/test2json" -p integration -t "$work/e2e.test" -test.v=test2json -test.timeout 3h -test.run "${@:2}")
 }
 
 # tests_calling CALL FILE... prints the tests that make this call at their top level.
@@ -387,7 +387,7 @@ follow_guest() {
 # guest_test DIRECTORY PATTERN OUTPUT SUBTESTS converts a job's output. With a pattern, it runs those tests in a
 # new guest instead.
 guest_test() {
-  if [ -z "$2" ]; then cat "$3"; else boot "${1#./}:$2:$4"; fi | go tool test2json -t -p "${1#./}"
+  if [ -z "$2" ]; then cat "$3"; else boot "${1#./}:$2:$4"; fi | "$work/test2json" -t -p "${1#./}"
 }
 
 # boot JOB... prints the output of a guest. Its clock counts instructions, so no test judges this machine's speed or load.

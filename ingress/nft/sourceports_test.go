@@ -211,8 +211,8 @@ func TestSourcePortsAreRepaired(t *testing.T) {
 		for _, change := range []string{"flush chain ip %[1]s source-ports", "flush chain ip %[1]s source-ports ; delete chain ip %[1]s source-ports ; add chain ip %[1]s source-ports"} {
 			run(t, "ip netns exec %s nft %s", ns, fmt.Sprintf(change, table))
 			l.apply()
-			got := run(t, "ip netns exec %s nft list chain ip %s source-ports", ns, table)
-			for _, want := range []string{"hook postrouting", "udp sport 51821-65535 masquerade to :51821-65535", "meta l4proto udp masquerade to :32768-51819"} {
+			got := run(t, "ip netns exec %s nft --numeric-protocol list chain ip %s source-ports", ns, table)
+			for _, want := range []string{"hook postrouting", "udp sport 51821-65535 masquerade to :51821-65535", "meta l4proto 17 masquerade to :32768-51819"} {
 				if !strings.Contains(got, want) {
 					t.Errorf("after %q, %q is missing:\n%s", change, want, got)
 				}
