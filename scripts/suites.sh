@@ -24,9 +24,7 @@ suite_quick() {
   omit "the unit tests of $(wc -w <<<"$except") packages outside of the centre (scripts/suites.txt lists them): make test-unit"
   beside quick_scenarios .
   if [ "$(id -u)" = 0 ]; then
-    build_e2e || return
-    beside quick_lab "$(words suite quick beside)"
-    quick_lab "$(named quick)"
+    build_e2e && quick_lab "$(named quick)" || return
     omit 'the other tests on the lab, the generated days, and a guest with IPVS: make test-full'
   else
     omit 'a lab of three nodes, with names, a virtual IP, a published port, a killed replica and node: make test, as root'
@@ -64,6 +62,7 @@ suite_check() {
   [ -z "$own" ] ||
     want=$(printf 'TestScenarios/%s ' $main) beside quick_scenarios "^TestScenarios\$/$(matching "$(xargs <<<"$main $others")")"
   check gofmt formatted
+  check 'new lines' plain scripts/lint --quick
   # shellcheck disable=SC2086 # one word for each package
   [ -z "$own" ] || beside check vet plain roomy go vet $own
   without=$(unit_packages | grep -vxF -e "$changed") plain quick_units -parallel 4
@@ -214,7 +213,7 @@ fuzz() {
 }
 go_fuzz() { GODEBUG=fuzzseed=$SHOAL_SEED go_test "$1" "$2" -fuzz "$2" -fuzztime "$3" -fuzzminimizetime 100x; }
 
-# Plants faults in the data plane, the mesh and the rights: see scripts/mutants.
+# Plants faults in the packages that scripts/mutants lists.
 suite_mutants() { finish; SHOAL_SEED=$seed check mutants scripts/mutants; }
 
 # e2e:shared runs the tests that share one lab, one after the other. e2e:own runs those with labs of their own, three at a time.
