@@ -122,7 +122,8 @@ func (p *planner) nextNode(sv *servicePlan, sp *slotPlan) *node {
 	}
 	sv.without = sp.stale
 	i, _ := p.pickFor(sv, sp.slot)
-	if sv.without = nil; i < 0 || p.nodes[i].Level < levels.Rules {
+	sv.without = nil
+	if i < 0 || p.nodes[i].Level < levels.Rules {
 		return nil
 	}
 	return p.nodes[i]
