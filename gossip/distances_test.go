@@ -20,6 +20,7 @@ type farCluster struct {
 	at     func(int) netip.AddrPort
 	worst  atomic.Int32 // liveness that any node has had of another
 	waking atomic.Bool  // packets within a site wait for their way
+	sound  atomic.Bool  // no packet is lost
 	agents atomic.Bool  // machines respond also without their agents
 }
 
@@ -64,7 +65,11 @@ func (c *farCluster) start(large bool) {
 			return time.Millisecond, 0
 		}
 		packets++
-		return (80 + packets*37%61) * time.Millisecond, 0.02
+		delay := (80 + packets*37%61) * time.Millisecond
+		if c.sound.Load() {
+			return delay, 0
+		}
+		return delay, 0.02
 	})
 	c.present = func(ctx context.Context, _ netip.AddrPort) bool {
 		return sleep.For(ctx, 280*time.Millisecond) && c.agents.Load()
@@ -163,10 +168,12 @@ func TestWayUnderRepair(t *testing.T) {
 		for range 5 {
 			c.net.Partition(addrPorts(c.at(3), c.at(4)))
 			time.Sleep(5 * time.Second)
+			c.sound.Store(true) // each lost packet adds a round, so with chance no limit would hold
 			c.net.Heal()
-			if took := c.eventually(time.Second, "the nodes are back", c.agreed); took > time.Second {
+			if took := c.eventually(time.Second, "the nodes are back", c.agreed); took > 700*time.Millisecond {
 				t.Errorf("the nodes are back after %s", took)
 			}
+			c.sound.Store(false)
 			time.Sleep(10 * time.Second)
 		}
 		if worst := spec.Liveness(c.worst.Load()); worst != spec.PeerSuspect {
