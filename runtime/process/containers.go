@@ -9,8 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/shoalnet/shoal/internal/kernel/unixsock"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/cgroup"
 	"github.com/shoalnet/shoal/spec"
@@ -121,8 +120,7 @@ func listenIn(dir, name string) (*net.UnixListener, error) {
 		return nil, err
 	}
 	defer d.Close()
-	defer unix.Umask(unix.Umask(0o117))
-	return net.ListenUnix("unix", &net.UnixAddr{Name: fmt.Sprintf("/proc/self/fd/%d/%s", d.Fd(), name), Net: "unix"})
+	return unixsock.Listen("unix", fmt.Sprintf("/proc/self/fd/%d/%s", d.Fd(), name), 0o660)
 }
 
 // DockerSocket implements runtime.DockerServer.

@@ -15,8 +15,7 @@ func (w *World) install(program string) error {
 		return err
 	}
 	next := filepath.Join(w.binaries, "next")
-	// The agents in this process change its umask for a moment.
-	if err := errors.Join(os.MkdirAll(w.binaries, 0o755), os.WriteFile(next, b, 0o755), os.Chmod(next, 0o755)); err != nil {
+	if err := errors.Join(os.MkdirAll(w.binaries, 0o755), os.WriteFile(next, b, 0o755)); err != nil {
 		return err
 	}
 	return os.Rename(next, filepath.Join(w.binaries, "shoal"))

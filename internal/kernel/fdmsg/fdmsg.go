@@ -9,6 +9,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/kernel/unixsock"
 )
 
 const (
@@ -23,9 +25,7 @@ func Dial(path string) (*net.UnixConn, error) {
 
 // Listen opens a socket at path, which only its owner can connect to. The path stays after Close.
 func Listen(path string) (*net.UnixListener, error) {
-	old := unix.Umask(0o177)
-	ln, err := net.ListenUnix("unixpacket", &net.UnixAddr{Name: path, Net: "unixpacket"})
-	unix.Umask(old)
+	ln, err := unixsock.Listen("unixpacket", path, 0o600)
 	if err == nil {
 		ln.SetUnlinkOnClose(false) // by then the name may be another's
 	}

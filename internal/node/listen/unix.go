@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/shoalnet/shoal/internal/kernel/unixsock"
 )
 
 // DefaultGroup is the group that the packages create for the users of the sockets.
@@ -57,9 +57,7 @@ func Unix(flag, path string) (net.Listener, error) {
 			return nil, fmt.Errorf("stale API socket: %w", err)
 		}
 	}
-	old := unix.Umask(0o117) // mode 0660 from the first moment
-	ln, err := net.Listen("unix", path)
-	unix.Umask(old)
+	ln, err := unixsock.Listen("unix", path, 0o660)
 	if err != nil {
 		return nil, fmt.Errorf("API socket: %w", err)
 	}
