@@ -21,9 +21,10 @@ suite_quick() {
   without=$except plain compiling 'the tests' download_for_tests ||
     { echo "test: can't load the tests' packages. If modules are missing, check the network and 'go env GOPROXY'" >&2; return 1; }
   without=$except beside plain quick_units
-  omit "the unit tests of $(wc -w <<<"$except") packages outside of the centre (scripts/suites.txt lists them): make test-unit"
+  omit "all or most unit tests of $(wc -w <<<"$except") packages, which scripts/suites.txt lists: make test-unit"
   beside quick_scenarios .
   if [ "$(id -u)" = 0 ]; then
+    beside plain quick_samples
     build_e2e && quick_lab "$(named quick)" || return
     omit 'the other tests on the lab, the generated days, and a guest with IPVS: make test-full'
   else
@@ -39,6 +40,14 @@ download_for_tests() {
 }
 
 quick_units() { at_once=6 units unit -short -toolexec 'nice -n 5' "$@"; } # [FLAG...]
+
+quick_samples() {
+  local dir names
+  for dir in $(lines suite quick sample | cut -d' ' -f1 | sort -u); do
+    names=$(lines suite quick sample | sed -n "s#^$dir ##p" | xargs)
+    want=$names tests unit go_test "./$dir" "$(matching "$names")" -short
+  done
+}
 
 quick_lab() { # TESTS
   want=$1 e2e e2e "$(sed 's#/#$/^#g; s/ /$|^/g; s/.*/^&$/' <<<"$1")" -test.short -test.parallel 1

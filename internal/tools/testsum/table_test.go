@@ -77,7 +77,7 @@ func TestTableIsWhole(t *testing.T) {
 	}
 	functions, seen := readFile(t, "scripts/suites.sh"), map[string]bool{}
 	for _, s := range suites {
-		s.check(t, sets, "needs", "tests", "except", "beside", "files", "paths", "due", "skip")
+		s.check(t, sets, "needs", "tests", "except", "sample", "beside", "files", "paths", "due", "skip")
 		name, _, _ := strings.Cut(s.name, ":")
 		if seen[s.name] || !strings.Contains(functions, "\nsuite_"+name+"() ") {
 			t.Errorf("%s is listed twice, or has no function in scripts/suites.sh", s.name)
