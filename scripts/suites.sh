@@ -25,7 +25,7 @@ suite_quick() {
   beside quick_scenarios .
   if [ "$(id -u)" = 0 ]; then
     beside plain quick_samples
-    build_e2e && quick_lab "$(named quick)" || return
+    build_e2e && quick_lab || return
     omit 'the other tests on the lab, the generated days, and a guest with IPVS: make test-full'
   else
     omit 'a lab of three nodes, with names, a virtual IP, a published port, a killed replica and node: make test, as root'
@@ -49,8 +49,10 @@ quick_samples() {
   done
 }
 
-quick_lab() { # TESTS
-  want=$1 e2e e2e "$(sed 's#/#$/^#g; s/ /$|^/g; s/.*/^&$/' <<<"$1")" -test.short -test.parallel 1
+quick_lab() {
+  local names
+  names=$(named quick)
+  want=$names e2e e2e "$(sed 's#/#$/^#g; s/ /$|^/g; s/.*/^&$/' <<<"$names")" -test.short -test.parallel 1
 }
 
 quick_scenarios() { # PATTERN; the tests in $want must run
