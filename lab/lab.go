@@ -92,6 +92,8 @@ type Options struct {
 	Cards string
 	// Public gives the underlay public addresses. They are from the ranges for documentation, and never leave the lab.
 	Public bool
+	// DiskBytes puts each node's data directory on a file system of this size, which [Lab.StallDisk] and others need.
+	DiskBytes int64
 }
 
 // Node is one node of a lab.
@@ -104,6 +106,8 @@ type Node struct {
 	Dir    string     `json:"dir"`            // data/, run/ and agent.log
 	PID    int        `json:"pid"`            // of its agent; 0: not running
 	Site   string     `json:"site,omitempty"` // "": it is on the underlay. In a site, Addr is its address on the LAN
+	// CopyOf names the node that [Lab.BootCopy] made this one from.
+	CopyOf string `json:"copy_of,omitempty"`
 }
 
 // Lab is a lab that is up, or was.
@@ -124,6 +128,10 @@ type Lab struct {
 	Cuts   [][2]string `json:"cuts,omitempty"`
 	Cards  string      `json:"cards,omitempty"` // see Options; "": CardsVeth
 	Public bool        `json:"public,omitempty"`
+	// DiskBytes is that of Options.
+	DiskBytes int64 `json:"disk_bytes,omitempty"`
+	// Copies are the machines that [Lab.BootCopy] has made.
+	Copies []*Node `json:"copies,omitempty"`
 
 	progress io.Writer
 }
@@ -195,6 +203,7 @@ func (l *Lab) change(fn func() error) error {
 	l.Containerd = now.Containerd
 	copy(l.Sites, now.Sites)
 	l.Cuts = now.Cuts
+	l.takeCopies(now.Copies)
 	if err := fn(); err != nil {
 		return err
 	}
@@ -297,7 +306,7 @@ func Up(ctx context.Context, o Options) (_ *Lab, err error) {
 		return nil, fmt.Errorf("lab %s is up already: use it, or run 'shoal lab down%s' first", o.Name, nameFlag(o.Name))
 	}
 	l := &Lab{Name: o.Name, Dir: dir, Binary: o.Binary, MTU: o.MTU, IP: o.IP, Mesh: o.Mesh, Cards: o.Cards, Public: o.Public,
-		progress: o.Progress}
+		DiskBytes: o.DiskBytes, progress: o.Progress}
 	if o.DataPath != "" {
 		l.Args = append(l.Args, "--data-path", o.DataPath)
 	}
@@ -349,6 +358,9 @@ func Up(ctx context.Context, o Options) (_ *Lab, err error) {
 	for i := range l.NodeList {
 		n := &l.NodeList[i]
 		l.say("%s: namespace %s, %s, agent", n.Name, n.Netns, n.Addr)
+		if err := l.mountDisk(ctx, n); err != nil {
+			return nil, err
+		}
 		if err := l.makeNode(n, o.Cable); err != nil {
 			return nil, err
 		}
@@ -469,7 +481,7 @@ func (l *Lab) startAgent(n *Node) error {
 		return err
 	}
 	defer log.Close()
-	args := slices.Concat([]string{"agent", "--node-name", n.Name, "--data-dir", filepath.Join(n.Dir, "data"), "--run-dir", filepath.Join(n.Dir, "run"),
+	args := slices.Concat([]string{"agent", "--node-name", n.hostname(), "--data-dir", filepath.Join(n.Dir, "data"), "--run-dir", filepath.Join(n.Dir, "run"),
 		"--hide", l.Dir, "--socket", n.Socket, "--instance", n.Netns}, l.advertise(n), []string{"--containerd", l.containerdAddress()}, l.Args)
 	cmd := exec.Command(l.Binary, args...)
 	cmd.Dir = "/"
@@ -553,6 +565,9 @@ func (l *Lab) find(name string) (*Node, error) {
 		if l.NodeList[i].Name == name {
 			return &l.NodeList[i], nil
 		}
+	}
+	if i := slices.IndexFunc(l.Copies, func(c *Node) bool { return c.Name == name }); i >= 0 {
+		return l.Copies[i], nil
 	}
 	var names []string
 	for _, n := range l.NodeList {
@@ -671,6 +686,7 @@ func (l *Lab) KillAgent(node string) error {
 	if err := syscall.Kill(n.PID, syscall.SIGKILL); err != nil {
 		return fmt.Errorf("%s: kill agent: %w", node, err)
 	}
+	_ = l.ResumeDisk(node) // it fails for a node without a disk
 	for alive(n.PID) {
 		time.Sleep(time.Millisecond)
 	}
@@ -763,6 +779,9 @@ func (l *Lab) killAll(ctx context.Context, nodes ...*Node) error {
 				_ = syscall.Kill(pid, syscall.SIGKILL)
 			}
 		}
+		for _, n := range nodes {
+			_ = l.ResumeDisk(n.Name) // it fails for a node without a disk
+		}
 		if len(found) == 0 {
 			return nil
 		}
@@ -788,7 +807,11 @@ func (l *Lab) works(pid int, dir string) bool {
 // Down removes all of a lab, also of one that is only half there.
 func (l *Lab) Down(ctx context.Context) error {
 	all, _ := l.findAll(nil) // it fails only for a name
-	errs := []error{l.loseMemory(ctx, all), unmountBelow(l.Dir)}
+	var errs []error
+	for _, c := range slices.Clone(l.Copies) {
+		errs = append(errs, l.RemoveCopy(ctx, c.Name))
+	}
+	errs = append(errs, l.loseMemory(ctx, all), unmountBelow(l.Dir))
 	for _, n := range l.NodeList {
 		errs = append(errs, nl.Remove(n.Netns))
 	}

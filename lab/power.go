@@ -57,6 +57,11 @@ func (l *Lab) findAll(names []string) (nodes []*Node, err error) {
 			nodes = append(nodes, &l.NodeList[i])
 		}
 	}
+	for _, c := range l.Copies {
+		if slices.Contains(names, c.Name) {
+			nodes = append(nodes, c)
+		}
+	}
 	return nodes, nil
 }
 
@@ -64,7 +69,7 @@ func (l *Lab) findAll(names []string) (nodes []*Node, err error) {
 // and disks. containerd serves all nodes, so it ends only with all of them.
 func (l *Lab) loseMemory(ctx context.Context, nodes []*Node) error {
 	errs := []error{l.killAll(ctx, nodes...)}
-	all := len(nodes) == len(l.NodeList)
+	all := len(slices.DeleteFunc(slices.Clone(nodes), func(n *Node) bool { return n.CopyOf != "" })) == len(l.NodeList)
 	if all {
 		errs = append(errs, l.endContainerd(), unmountBelow(l.containerdDir()), os.RemoveAll(filepath.Join(l.containerdDir(), "state")))
 	}
