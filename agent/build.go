@@ -65,7 +65,7 @@ func (m *member) buildControl() {
 	m.peer = peer.New(peer.Config{
 		Credentials: m.creds, Standing: m.directory.Standing, Log: m.log,
 		Own: netip.AddrPortFrom(id.Addr, uint16(id.ControlPort)), Users: m.cfg.gate,
-		OwnAt: netip.AddrPortFrom(id.Listen(), uint16(id.ControlPort)),
+		OwnAt: netip.AddrPortFrom(id.Listen(), uint16(id.ControlPort)), Origin: m.cfg.Origin,
 	})
 	m.fwd = control.NewForwarder(control.ForwarderConfig{
 		NodeID: id.NodeID, Peer: m.peer, Managers: m.directory.ManagerAddrs, NameAt: m.directory.NameAt, Log: m.log,

@@ -81,6 +81,8 @@ type Config struct {
 	// AdvertiseAddr is used by init and join that name none: an address or an
 	// interface; empty: the address of the default route.
 	AdvertiseAddr string
+	// Origin is the address at which connections to other nodes start; zero: the kernel chooses. See peer.WithOrigin.
+	Origin netip.Addr
 	// Labels are what constraints may ask for as engine.labels.KEY.
 	Labels  map[string]string
 	Version string

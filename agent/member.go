@@ -128,7 +128,7 @@ func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, lo
 	if err != nil {
 		return nil, listen.Explain("control", "tcp", addr, "--control-port", err)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(peer.WithOrigin(context.Background(), cfg.Origin))
 	m := &member{cfg: cfg, creds: creds, log: log, ctx: ctx, cancel: cancel, files: disk.NewFiles(log)}
 	m.self = identity.NewKeeper(ident, cfg.DataDir, m.files.Saved("node identity"))
 	m.cache = cache.New(cache.Config{

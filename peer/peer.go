@@ -56,6 +56,8 @@ type Config struct {
 	Own, OwnAt netip.AddrPort
 	// Users serves the connections of users; nil: they are strangers.
 	Users UserHost
+	// Origin is the address for [WithOrigin].
+	Origin netip.Addr
 }
 
 // Peer is this node among the others: all connections between nodes, both ways,
@@ -387,7 +389,7 @@ func (p *Peer) Dial(ctx context.Context, addr, proto string, accept func(Caller)
 	if p.cfg.Own.IsValid() && addr == p.cfg.Own.String() {
 		addr = p.cfg.OwnAt.String()
 	}
-	conn, err := dialTLS(ctx, addr, cfg)
+	conn, err := dialTLS(WithOrigin(ctx, p.cfg.Origin), addr, cfg)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/ipv6"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/peer"
 )
 
 // echoAfter is how long present waits for a connection before it asks for an echo. The socket for
@@ -44,8 +45,7 @@ func Present(ctx context.Context, addr netip.AddrPort) bool {
 
 // connects tells whether a TCP connection to addr is taken or refused.
 func connects(ctx context.Context, addr netip.AddrPort) bool {
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", addr.String())
+	c, err := peer.Dialer(ctx, 0).DialContext(ctx, "tcp", addr.String())
 	if err == nil {
 		c.Close()
 		return true

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -49,7 +49,7 @@ func knock(ctx context.Context, addr string) Answer {
 		limit *= 2
 	}
 	began := time.Now()
-	c, err := (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", addr)
+	c, err := peer.Dialer(ctx, limit).DialContext(ctx, "tcp", addr)
 	switch {
 	case err == nil:
 		_ = c.Close()

@@ -16,6 +16,16 @@ func (s *scenario) boot(args []string)      { s.Check(s.named(args[0]).Boot(len(
 func (s *scenario) crash(args []string)     { s.harm(args[0], (*sim.Machine).Crash) }
 func (s *scenario) sicken(args []string)    { s.harm(args[0], (*sim.Machine).Sicken) }
 
+func (s *scenario) heal([]string) { s.Check(s.world.Heal()) }
+
+func (s *scenario) cut(args []string) {
+	c, err := s.world.ParseCut(args)
+	s.Check(err)
+	s.Check(s.world.Cut(c))
+}
+
+func (s *scenario) disk(args []string) { s.Check(s.named(args[0]).HarmDisk(sim.Disk(args[1]))) }
+
 func (s *scenario) harm(task string, do func(*sim.Machine, string) bool) {
 	s.Check(world.Await(s.ctx, func() error {
 		t, err := s.node.API.RunningTask(s.ctx, task)

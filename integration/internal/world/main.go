@@ -11,19 +11,12 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 )
 
 // scratchVariable tells the tests' process its temporary directory, and that it has its namespaces.
 const scratchVariable = "SHOAL_WORLD_SCRATCH"
-
-// network lets packets to a machine that is off vanish. An error in sending would tell an agent that its own network
-// is broken.
-const network = `link set lo up
-link add void type veth peer name void-peer
-link set void arp off up
-link set void-peer up
-route add 100.64.0.0/10 dev void
-`
 
 var (
 	binaries string // the directory with the built shoal
@@ -85,7 +78,7 @@ func furnish(scratch string) (err error) {
 		return err
 	}
 	ip := exec.Command("ip", "-batch", "-")
-	ip.Stdin = strings.NewReader(network)
+	ip.Stdin = strings.NewReader(sim.Network)
 	if out, err := ip.CombinedOutput(); err != nil {
 		return fmt.Errorf("set up the network: %w: %s", err, out)
 	}

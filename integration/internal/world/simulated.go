@@ -34,7 +34,7 @@ func Simulate(ctx context.Context, nodes, managers int, equip ...func(*sim.Machi
 	var logs []*os.File
 	w.close = func() (err error) {
 		for i, n := range w.Nodes {
-			err = errors.Join(err, n.PowerOff(), logs[i].Close())
+			err = errors.Join(err, n.PowerOff(), n.Machine.(*sim.Machine).HarmDisk(sim.Sound), logs[i].Close())
 		}
 		return err
 	}

@@ -51,6 +51,7 @@ type Machine struct {
 	lan       *lanDevices
 	ready     chan struct{} // gets a value when an agent has opened its sockets
 	stopAgent func() error  // nil: no agent runs
+	cuts      []cut
 }
 
 // Socket returns the path of the agent's socket.
@@ -94,11 +95,12 @@ func (m *Machine) Start() (err error) {
 // equip sets up what a machine has after it boots.
 func (m *Machine) equip(cfg *agent.Config) {
 	if m.images == nil {
-		m.programs = &programs{dir: m.DataDir() + "-tasks", tasks: map[string]*task{}}
+		m.programs = &programs{dir: m.DataDir() + "-tasks", dataDir: m.DataDir(), tasks: map[string]*task{}}
 		m.leased = &leased{programs: m.programs, timers: map[chan struct{}]*time.Timer{}}
 		m.images = &images{node: m.Name, registry: m.Registry, programs: m.programs, held: map[string]held{}}
 		m.programs.images, m.ready = m.images, make(chan struct{})
 	}
+	cfg.Origin = m.Addr
 	cfg.Ready = func() { m.ready <- struct{}{} }
 	cfg.Volumes = &volume.Store{Dir: filepath.Join(cfg.DataDir, "volumes")}
 	m.programs.boot(cfg.Runtime, cfg.Volumes)
@@ -134,6 +136,7 @@ func (m *Machine) StopAgent() error {
 		return nil
 	}
 	defer m.proxy.stop()
+	defer disks.interrupt(m.DataDir())()
 	return stop()
 }
 
@@ -145,6 +148,7 @@ func (m *Machine) PowerOff() error {
 	if m.Switch != nil {
 		m.Switch.machines.Delete(m.lan)
 	}
+	defer disks.interrupt(m.DataDir())()
 	err := errors.Join(m.address("delete"), m.StopAgent(), m.programs.powerOff())
 	m.node = nil
 	return err

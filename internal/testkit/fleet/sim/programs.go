@@ -23,6 +23,7 @@ type programs struct {
 	runtime.Runtime // the fleet's, which makes the sandboxes
 
 	dir     string // has each task's own files
+	dataDir string // the agent's
 	images  *images
 	volumes *volume.Store
 	events  chan runtime.Event
@@ -107,6 +108,9 @@ func (p *programs) users(uses func(*task) []string) map[string][]string {
 }
 
 func (p *programs) Create(ctx context.Context, rt runtime.Task) (runtime.Sandbox, error) {
+	if err := disks.touch(p.dataDir); err != nil { // a real runtime keeps its tasks' files there
+		return runtime.Sandbox{}, err
+	}
 	box, err := p.Runtime.Create(ctx, rt)
 	if err != nil {
 		return box, err
