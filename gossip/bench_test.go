@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/gossip/internal/life"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -54,7 +55,7 @@ func BenchmarkSnapshot(b *testing.B) {
 	g.SetDirectory(dir)
 	for i := range 100 {
 		id := nodeID(i)
-		g.members[id] = &member{up: true, assigned: true}
+		g.members[id] = newMember(nodeAddr(2), time.Now(), life.Join)
 		d := &delta{node: id, epoch: 1, seq: 100, full: true}
 		for k := range 100 {
 			d.changes = append(d.changes, newChange(uint64(k+1), endpoint(i, k, spec.EndpointActive), false))

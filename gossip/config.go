@@ -61,7 +61,7 @@ type Tuning struct {
 	//
 	// With the defaults and up to 10 nodes: 1 s of missed pings until the detector accuses a node (AccuseAfter), and
 	// 1.5 s of suspicion. In that time a living node has to miss a dozen chances to refute, by several paths, and our
-	// own pings besides (see member.holding). One survivor of many has nobody to confirm, and waits 3 s.
+	// own pings besides (see life.Answering). One survivor of many has nobody to confirm, and waits 3 s.
 	SuspicionMult, SuspicionMaxMult int
 	// GossipInterval is the time between gossip packets to 3 random nodes, while there is news:
 	// suspicions and refutations travel by them.

@@ -7,11 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/gossip/internal/life"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// The detector tells silent nodes from living ones, in a cluster without a Scope. It pings a node closely while traffic
+// This file chooses whom to ping in a cluster without a Scope. The detector pings a node closely while traffic
 // goes there, or while the node is in doubt. Of the other nodes it pings two in each idle round: its successor by ID, and
 // one in turn. A node that finds another silent tells all, and they ping it themselves.
 //
@@ -27,12 +28,8 @@ const (
 	pingsKept = 32
 	// ownPings is a bit in the numbers of the detector's pings. memberlist counts its own from 0.
 	ownPings = 1 << 31
-	// accuseAgain, times the misses for an accusation, is the time between two. Others may have refuted the first.
-	accuseAgain = 8
 	// fewPings is the least number of watched nodes to ping in a round.
 	fewPings = 8
-	// stallMost bounds the delay that a node's timers grow to.
-	stallMost = 4 * time.Second
 )
 
 // ping is one that has no answer yet.
@@ -53,6 +50,8 @@ type detector struct {
 	idleAt  time.Time         // of the last idle round
 	turn    int
 	excused bool // the last round was late
+
+	pace pace // of a ring
 }
 
 func newDetector(g *Gossip) *detector {
@@ -71,25 +70,31 @@ func (d *detector) round(now time.Time, late bool) (wait time.Duration) {
 	g.mu.Lock()
 	d.excused = late && !d.excused
 	for id, m := range g.members {
-		l := g.Distances().limits(m, now)
+		_, timeout := d.times(m, now)
 		for i := range m.pings {
 			p := &m.pings[i]
-			if d.excused || g.scoped() || p.missed || now.Sub(p.sent) < l.timeout {
+			if d.excused || g.scoped() || p.missed || now.Sub(p.sent) < timeout {
 				continue
 			}
-			if p.missed = true; !m.reachable() {
+			p.missed = true
+			if !m.life.Reachable() {
 				continue
 			}
-			if d.missed(id, m, l); m.fails == l.suspect {
+			orders := d.missed(id, m)
+			if orders.Hint {
 				silent = append(silent, id)
 			}
-			if m.up && m.fails >= l.accuse && (m.fails-l.accuse)%(accuseAgain*l.accuse) == 0 {
+			if orders.Accuse {
 				accused = append(accused, id)
 			}
 		}
 	}
 	due, wait := d.choose(now)
-	pings, hints := d.write(due, now), d.hints(silent)
+	pings := d.write(due, now)
+	var hints []outgoing
+	for _, id := range silent {
+		hints = append(hints, d.hints(id, func(_ string, m *member) bool { return m.life.Reachable() && m.life.Misses() == 0 })...)
+	}
 	g.mu.Unlock()
 	for _, p := range pings {
 		g.stats.pings.Add(1)
@@ -114,11 +119,12 @@ func (d *detector) choose(now time.Time) (due []string, wait time.Duration) {
 	wait = sleep.UntilBeat(idle)
 	var calm, watched []string
 	for id, m := range g.members {
-		meshed, l := g.Distances().meshed(m), g.Distances().limits(m, now)
-		if g.scoped() || !m.shown() || !m.reachable() && (!meshed || now.Sub(m.since) > recallFor) {
+		meshed := g.Distances().meshed(m)
+		interval, timeout := d.times(m, now)
+		if g.scoped() || m.life.State() == life.Gone || !m.life.Reachable() && (!meshed || now.Sub(m.life.Since()) > recallFor) {
 			continue
 		}
-		doubted := m.doubted || m.fails > 0 || !m.up || meshed && !m.gauge.Measured()
+		doubted := m.doubted || m.life.Misses() > 0 || !m.life.Listed() || meshed && !m.gauge.Measured()
 		if !doubted && d.watched != nil && !d.watched[id] {
 			calm = append(calm, id)
 			if len(m.pings) > 0 {
@@ -128,17 +134,17 @@ func (d *detector) choose(now time.Time) (due []string, wait time.Duration) {
 		}
 		wait = min(wait, sleep.UntilBeat(beat))
 		// Rounds also come between two beats. A node gets at most one ping in each.
-		switch rested := now.Sub(m.pinged) >= l.interval-beat/2 && !sleep.BeatOf(now, beat).Equal(sleep.BeatOf(m.pinged, beat)); {
+		switch rested := now.Sub(m.pinged) >= interval-beat/2 && !sleep.BeatOf(now, beat).Equal(sleep.BeatOf(m.pinged, beat)); {
 		case rested && doubted:
 			due = append(due, id)
 		case rested:
 			watched = append(watched, id)
 		}
 		// One more miss makes a doubted node suspect, so that miss is counted on time.
-		if m.fails > 0 && !m.suspect && !d.excused {
-			deadline := now.Add(l.timeout)
+		if m.life.Misses() > 0 && !m.life.Silent() && !d.excused {
+			deadline := now.Add(timeout)
 			if i := slices.IndexFunc(m.pings, func(p ping) bool { return !p.missed }); i >= 0 {
-				deadline = m.pings[i].sent.Add(l.timeout)
+				deadline = m.pings[i].sent.Add(timeout)
 			}
 			wait = min(wait, max(deadline.Sub(now), beat/10))
 		}
@@ -201,44 +207,6 @@ func (d *detector) forget(m *member, count int) {
 	m.pings = slices.Delete(m.pings, 0, count)
 }
 
-// hints tell the other nodes of silent ones.
-func (d *detector) hints(silent []string) (out []outgoing) {
-	for _, id := range silent {
-		msg := (&message{header: d.g.header(msgSilent), node: id}).encode()
-		for to, m := range d.g.members {
-			if m.reachable() && m.fails == 0 {
-				out = append(out, outgoing{peerAddr{to, m.addr}, msg})
-			}
-		}
-	}
-	return out
-}
-
-// doubt has a node watched closely until it answers.
-func (d *detector) doubt(id string) {
-	if m := d.g.members[id]; m != nil && !m.doubted {
-		m.doubted = true
-		poke(d.wake)
-	}
-}
-
-// missed counts a ping without an answer.
-func (d *detector) missed(id string, m *member, l limits) {
-	d.g.stats.pingsLost.Add(1)
-	defer d.g.noteLiveness(id, m, m.liveness())
-	if m.fails++; m.fails < l.suspect {
-		return
-	}
-	m.suspect, m.answers = true, false
-	d.g.look(id, m)
-	if m.holding && m.fails >= l.held {
-		m.holding, m.since = false, time.Now()
-		if d.g.orphan(id, m); !m.orphaned {
-			d.g.log.Warn("node is dead", "node", id)
-		}
-	}
-}
-
 // answer takes an acknowledgment, and reports whether it was for the detector. It counts for more than memberlist's
 // verdict, which follows when the two have joined again. It takes Gossip.mu.
 func (d *detector) answer(seq uint32) bool {
@@ -249,29 +217,27 @@ func (d *detector) answer(seq uint32) bool {
 	g.mu.Lock()
 	id, at := d.asked[seq], -1
 	m := g.members[id]
-	if m != nil && m.shown() && !g.scoped() {
+	if m != nil && m.life.State() != life.Gone && !g.scoped() {
 		at = slices.IndexFunc(m.pings, func(p ping) bool { return p.seq == seq })
 	}
 	if at < 0 {
 		g.mu.Unlock()
 		return false
 	}
-	before, sent, addr := m.liveness(), m.pings[at].sent, m.addr
-	accused := m.up && m.fails >= g.Distances().limits(m, now).accuse
-	g.Distances().note(m, sent, now, at)
+	before, addr := m.life.Liveness(), m.addr
+	d.measure(m, m.pings[at].sent, now, at)
 	d.forget(m, at+1)
-	m.fails, m.suspect, m.answers, m.doubted = 0, false, true, false
-	m.holding, m.orphaned, m.away = !m.up, false, false
-	if p := g.peers[m.addr]; p != nil && !m.up && before != spec.PeerAlive {
+	m.doubted = false
+	orders := d.tell(id, m, life.Answer)
+	if p := g.peers[m.addr]; p != nil && !m.life.Listed() && before != spec.PeerAlive {
 		p.due()
 		poke(g.rejoin)
 	}
-	g.noteLiveness(id, m, before)
 	if len(d.asked) == 0 && d.watched != nil && len(d.watched) == 0 {
 		poke(d.wake) // while the process is awake: it needs no further round to count misses
 	}
 	g.mu.Unlock()
-	if accused {
+	if orders.Refute {
 		g.wall.tellAccused(id, addr)
 	}
 	if before != spec.PeerAlive { // it may have missed changes

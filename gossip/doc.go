@@ -48,6 +48,9 @@
 //
 // # Liveness
 //
+// Each member has one verdict (package life), which takes the pings' results, memberlist's
+// verdict and the machine's answers as events (verdicts.go).
+//
 // The detector finds a node suspect after two missed pings (detector.go). That takes
 // half a second where traffic goes, and up to a second more elsewhere. After four it
 // accuses the node, and memberlist declares it dead unless it refutes that. Suspect is
@@ -59,7 +62,7 @@
 // empty a VIP on gossip alone while the node behind it answers.
 //
 // These times grow while a node's answers come late, and in the mesh they follow each
-// pair's distance (distances.go).
+// pair's distance (delays.go).
 //
 // memberlist forgets the dead after a while and never calls them again, so
 // partitions would stay for ever; and a node declared left or dead can't tell

@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/shoalnet/shoal/gossip/internal/life"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -130,7 +131,6 @@ type Gossip struct {
 	dirty   bool // peers differ from the file
 	// partners has the same keys as members; nil: there is no Scope
 	partners map[string]*partner
-	pace     pace
 	waits    []*partnerWait
 	// remembered: from the file, and not recalled yet
 	remembered map[string]keptRecord
@@ -357,7 +357,7 @@ func (g *Gossip) runMemberlist(ctx context.Context, conf *memberlist.Config, tr 
 	if g.scoped() {
 		// It only carries messages.
 		conf.ProbeInterval, conf.PushPullInterval = 0, 0
-		loops = []func(context.Context){g.shareLoop, g.watchLoop}
+		loops = []func(context.Context){g.shareLoop, (&watcher{g: g}).run}
 		g.own.Reset()
 		g.relay.Reset()
 	}
@@ -481,7 +481,7 @@ func (g *Gossip) build() *Snapshot {
 	shown, away := []*record{self}, []*record(nil)
 	dir := g.dir.Load()
 	for id, m := range g.members {
-		if !m.shown() || dir == nil {
+		if m.life.State() == life.Gone || dir == nil {
 			continue
 		}
 		info, ok := dir.nodes[id]
@@ -489,8 +489,8 @@ func (g *Gossip) build() *Snapshot {
 			continue
 		}
 		out := Member{
-			Peer: spec.Peer{ID: id, Name: info.Name, Number: info.Number, Addr: m.addr.Addr(), Liveness: m.liveness(),
-				ControlPort: info.ControlPort, GossipPort: int(m.addr.Port()), MTU: m.path.mtu, Answers: m.path.answers, Away: m.away},
+			Peer: spec.Peer{ID: id, Name: info.Name, Number: info.Number, Addr: m.addr.Addr(), Liveness: m.life.Liveness(),
+				ControlPort: info.ControlPort, GossipPort: int(m.addr.Port()), MTU: m.path.mtu, Answers: m.path.answers, Away: m.life.State() == life.Away},
 			Role: info.Role,
 		}
 		if r := g.recs[id]; r != nil {
@@ -498,7 +498,7 @@ func (g *Gossip) build() *Snapshot {
 			switch {
 			case out.Liveness != spec.PeerDead:
 				shown = append(shown, r)
-			case m.away:
+			case out.Away:
 				away = append(away, r)
 			}
 		}
@@ -755,7 +755,7 @@ func (g *Gossip) Forget(nodeID string) {
 	if r != nil {
 		b.epoch = r.epoch
 	}
-	if m != nil && m.up || r != nil {
+	if m != nil && m.life.Listed() || r != nil {
 		g.banned[nodeID] = b
 	}
 	for a, p := range g.peers {
@@ -766,8 +766,8 @@ func (g *Gossip) Forget(nodeID string) {
 	}
 	delete(g.recs, nodeID)
 	if m != nil {
-		if m.up || g.scoped() {
-			m.forgotten = true // memberlist will not introduce it again
+		if m.life.Listed() || g.scoped() {
+			g.detector.tell(nodeID, m, life.Forget) // memberlist will not introduce it again
 		} else {
 			delete(g.members, nodeID)
 		}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/shoalnet/shoal/gossip/internal/life"
 	"github.com/shoalnet/shoal/internal/testkit/slowtest"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -355,10 +356,10 @@ func testAnAgentWithoutWhichTheMachineGoesOn(t *testing.T) {
 			for _, n := range c.all() {
 				n.Gossip.mu.Lock()
 				m := n.members[nodeID(3)]
-				up, orphan := m.up, m.orphaned
+				state := m.life.State()
 				n.Gossip.mu.Unlock()
-				if up || !orphan {
-					return fmt.Sprintf("%s: up %t, orphaned %t", nodeID(n.i), up, orphan)
+				if state != life.Orphaned {
+					return fmt.Sprintf("%s: %s", nodeID(n.i), state)
 				}
 			}
 			return ""
@@ -404,8 +405,8 @@ func testAMachineThatMissesALook(t *testing.T) {
 	c.eventually(15*time.Second, "orphaned", func() string {
 		n.Gossip.mu.Lock()
 		defer n.Gossip.mu.Unlock()
-		if m := n.members[nodeID(2)]; m.up || !m.orphaned {
-			return fmt.Sprintf("up %t, orphaned %t", m.up, m.orphaned)
+		if state := n.members[nodeID(2)].life.State(); state != life.Orphaned {
+			return state.String()
 		}
 		return ""
 	})
@@ -421,7 +422,7 @@ func testAMachineThatMissesALook(t *testing.T) {
 	c.eventually(15*time.Second, "nobody looks any more", func() string {
 		n.Gossip.mu.Lock()
 		defer n.Gossip.mu.Unlock()
-		if n.members[nodeID(2)].looking {
+		if n.members[nodeID(2)].life.Looking() {
 			return "somebody looks"
 		}
 		return ""

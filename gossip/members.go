@@ -10,66 +10,48 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/shoalnet/shoal/gossip/internal/life"
 	"github.com/shoalnet/shoal/internal/base/delay"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
-	"github.com/shoalnet/shoal/spec"
 )
 
 // member is another node as far as memberlist and our pings tell.
 type member struct {
 	addr netip.AddrPort
+	path path // as it last said
 
-	assigned bool // the managers say it is a node
+	life life.Verdict // only detector.tell changes it
 
-	up   bool // memberlist holds it alive or suspect
-	left bool // it said so itself
-	// holding: memberlist holds it dead, but it has not missed our pings.
-	holding bool
-	// orphaned: memberlist holds it dead, and its machine is there; only its
-	// agent is not.
-	orphaned  bool
-	until     time.Time // orphaned: when its agent has been away for too long
-	away      bool      // it has, and the machine is still there: dead all the same
-	looking   bool      // lookLoop looks whether its machine is there
-	unseen    int       // looks in a row that its machine did not answer
-	forgotten bool      // hidden, see Forget
-	fails     int       // pings in a row without answer
-	answers   bool      // the last ping was answered
-	suspect   bool      // fails reached Tuning.SuspectAfter
-	doubted   bool      // another node found it silent, and it has not answered since
-	since     time.Time // of the last change of up or left
-	path      path      // as it last said
-
-	pings  []ping // since the last answer
-	pinged time.Time
-	stalls delay.Gauge    // how late its answers come, whichever end or line causes that
-	gauge  distance.Gauge // only where the mesh is between the two nodes
+	doubted bool   // see detector.doubt
+	pings   []ping // since the last answer
+	pinged  time.Time
+	stalls  delay.Gauge    // how late its answers come, whichever end or line causes that
+	gauge   distance.Gauge // only where the mesh is between the two nodes
 }
 
-func (m *member) reachable() bool {
-	return (m.up || m.holding || m.orphaned) && !m.left && !m.forgotten && m.assigned
-}
-
-func (m *member) shown() bool { return m.assigned && !m.left && !m.forgotten }
-
-func (m *member) liveness() spec.Liveness {
-	switch {
-	case !m.reachable():
-		return spec.PeerDead
-	case m.suspect, !m.up && !(m.holding && m.answers):
-		// What a node hears itself beats what others say: anybody with the
-		// cluster's key can say that a node is dead.
-		return spec.PeerSuspect
+// newMember returns a member after some events that order nothing. The caller makes it known.
+func newMember(addr netip.AddrPort, now time.Time, events ...life.Event) *member {
+	m := &member{addr: addr, life: life.New(now)}
+	for _, e := range events {
+		m.life, _ = m.life.Take(e, now, life.Limits{})
 	}
-	return spec.PeerAlive
+	return m
+}
+
+// assignment returns the event that tells whether the managers' directory has a node.
+func assignment(assigned bool) life.Event {
+	if assigned {
+		return life.Assign
+	}
+	return life.Remove
 }
 
 // count refreshes the number of nodes for the queues. Under mu.
 func (g *Gossip) count() {
 	n := int64(1)
 	for _, m := range g.members {
-		if m.reachable() {
+		if m.life.Reachable() {
 			n++
 		}
 	}
@@ -155,33 +137,34 @@ func (g *Gossip) memberUp(n *memberlist.Node, join bool) {
 	}
 	m := g.members[n.Name]
 	if m == nil {
-		m = &member{}
+		m = newMember(addr, time.Now())
 		g.members[n.Name] = m
 	}
-	before := *m
-	m.addr, m.assigned, m.path = addr, g.assigned(n.Name), said
-	m.up, m.holding, m.orphaned, m.away = true, false, false, false
+	d, assigned, listed := g.detector, g.assigned(n.Name), m.life.Listed()
+	if m.addr != addr {
+		d.tell(n.Name, m, life.Move)
+	}
+	m.addr, m.path = addr, said
+	d.tell(n.Name, m, assignment(assigned))
 	if join {
-		// Only the node itself can come back from having left.
-		m.left, m.fails, m.suspect, m.since = false, 0, false, time.Now()
-		// A node that refutes an accusation has not been away, so its last answer still counts.
-		m.answers = before.answers && before.holding && before.addr == addr
+		d.tell(n.Name, m, life.Join)
 		for i := range m.pings {
 			m.pings[i].missed = true // their silence is over
 		}
-		g.detector.doubt(n.Name)
-		if r := g.recs[n.Name]; r != nil && r.left && !before.up {
+		d.doubt(n.Name)
+		if r := g.recs[n.Name]; r != nil && r.left && !listed {
 			r.leftAt = time.Time{}
 		}
+	} else {
+		d.tell(n.Name, m, life.Update)
 	}
 	if _, banned := g.banned[n.Name]; banned {
-		m.forgotten = true
+		d.tell(n.Name, m, life.Forget)
 	}
-	if m.assigned {
+	if assigned {
 		g.addPeer(addr, n.Name)
 	}
-	g.count()
-	g.bump()
+	g.bump() // its address or path may be new
 	greet := join && len(g.members) <= g.tune.DirectPeers
 	g.mu.Unlock()
 	if join {
@@ -217,107 +200,22 @@ func (g *Gossip) memberDown(id string) {
 		g.mu.Unlock()
 		return
 	}
-	m.up, m.since = false, time.Now()
-	meshed := g.Distances().meshed(m)
 	g.detector.doubt(id)
-	m.holding = (!m.suspect || m.fails < g.Distances().limits(m, m.since).held) && !m.left && !m.forgotten && m.assigned
-	if !m.holding && !m.left && !m.forgotten && m.assigned {
-		g.orphan(id, m)
-	}
-	if m.forgotten || !m.assigned {
+	g.detector.tell(id, m, life.Condemn)
+	if m.life.Dismissed() {
 		delete(g.members, id)
 	}
 	if p := g.peers[m.addr]; p != nil {
 		p.due()
 	}
-	left, holding, asked := m.left || !m.assigned, m.holding, m.orphaned
-	g.count()
+	overruled := m.life.State().Overruled() && !g.Distances().meshed(m)
 	g.bump()
 	g.mu.Unlock()
-	switch {
-	case left, asked, holding && meshed:
-	case holding:
+	if overruled {
 		g.stats.held.Add(1)
 		g.log.Warn("node was declared dead but still answers our pings; treating it as suspect", "node", id)
-	default:
-		g.log.Warn("node is dead", "node", id)
 	}
 	poke(g.rejoin)
-}
-
-// orphan holds a node for suspect, whose agent is away, for as long as its machine is
-// there. Under mu.
-func (g *Gossip) orphan(id string, m *member) {
-	m.orphaned, m.until = g.look(id, m) && m.unseen < g.tune.LookMisses, time.Now().Add(g.Distances().orphanAge(m))
-}
-
-// look sees to it that somebody looks whether the machine of a suspected node is there.
-// Under mu.
-func (g *Gossip) look(id string, m *member) bool {
-	if g.cfg.Present == nil {
-		return false
-	}
-	if !m.looking {
-		m.unseen = 0
-		m.looking = g.spawn(func(ctx context.Context) { g.lookLoop(ctx, id, m) })
-	}
-	return m.looking
-}
-
-// lookLoop looks whether the machine of a node that does not answer is there, again and
-// again until the node is not suspect any more, or its machine was not seen. It begins
-// with the suspicion, so that enough was seen, or not seen, when memberlist is sure that
-// there is no agent.
-func (g *Gossip) lookLoop(ctx context.Context, id string, m *member) {
-	for told := false; ; {
-		g.mu.Lock()
-		addr, lookTime := m.addr, g.Distances().lookTime(m)
-		g.mu.Unlock()
-		start := time.Now()
-		dctx, cancel := context.WithTimeout(ctx, lookTime)
-		present := g.cfg.Present(dctx, addr)
-		cancel()
-		took := time.Since(start)
-		if ctx.Err() != nil {
-			return
-		}
-		g.mu.Lock()
-		if g.members[id] != m {
-			g.mu.Unlock()
-			return
-		}
-		switch {
-		case present:
-			m.unseen = 0
-		case m.addr == addr && took <= lookTime+stalled: // else the lateness is this process's
-			m.unseen++
-		}
-		tell := present && m.orphaned && !told
-		gone := m.unseen >= g.tune.LookMisses || m.left || m.forgotten
-		dead, lost := m.orphaned && (gone || time.Now().After(m.until)), m.away && gone
-		if dead || lost {
-			m.orphaned, m.away = false, !gone
-			g.count()
-			g.bump()
-		}
-		m.looking = m.orphaned || m.away || m.suspect && (m.up || m.holding)
-		looking, wait := m.looking, g.tune.LookInterval
-		if m.away && m.unseen == 0 {
-			wait *= awayRest // nothing but routes depends on it
-		}
-		g.mu.Unlock()
-		switch {
-		case dead:
-			g.log.Warn("node is dead", "node", id, "machine_responds", !gone)
-			poke(g.rejoin)
-		case tell:
-			told = true
-			g.log.Warn("a node's agent stopped but its machine responds; treating it as suspect", "node", id)
-		}
-		if !looking || !sleep.For(ctx, wait-took) {
-			return
-		}
-	}
 }
 
 // janitorLoop drops what has become old.
@@ -343,8 +241,8 @@ func (g *Gossip) tidy(now time.Time) {
 	for id, m := range g.members {
 		switch {
 		case g.scoped(): // the managers say who the partners are
-		case m.left && now.Sub(m.since) > leftKept,
-			!m.reachable() && !m.up && now.Sub(m.since) > g.tune.ForgetAfter:
+		case m.life.Left() && now.Sub(m.life.Since()) > leftKept,
+			!m.life.Reachable() && !m.life.Listed() && now.Sub(m.life.Since()) > g.tune.ForgetAfter:
 			delete(g.members, id)
 			delete(g.recs, id)
 			changed = true
@@ -514,7 +412,7 @@ func (g *Gossip) rejoinRound(now time.Time) (due []netip.AddrPort, lost int) {
 	}
 	alive := make(map[netip.AddrPort]bool, len(g.members))
 	for _, m := range g.members {
-		if m.up && !m.left {
+		if m.life.Listed() && !m.life.Left() {
 			alive[m.addr] = true
 		}
 	}

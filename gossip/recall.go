@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/gossip/internal/life"
 	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 )
@@ -94,7 +95,7 @@ func (g *Gossip) keep() {
 		}
 	}
 	for id, r := range g.recs {
-		if m := g.members[id]; id != g.cfg.NodeID && m != nil && m.shown() && !r.left && r.seq > 0 {
+		if m := g.members[id]; id != g.cfg.NodeID && m != nil && m.life.State() != life.Gone && !r.left && r.seq > 0 {
 			add(keptRecord{Addr: m.addr, MTU: m.path.mtu}, r.digest())
 		}
 	}
@@ -150,7 +151,7 @@ func (g *Gossip) Recall() {
 		}
 		g.mu.Lock()
 		m, r := g.members[id], g.recs[id]
-		if m != nil && !m.reachable() || m == nil && g.scoped() {
+		if m != nil && !m.life.Reachable() || m == nil && g.scoped() {
 			g.mu.Unlock()
 			continue
 		}
@@ -165,11 +166,9 @@ func (g *Gossip) Recall() {
 			}
 		}
 		if known && m == nil {
-			m = &member{addr: info.at(), assigned: true, since: time.Now(), path: path{mtu: k.MTU}}
-			g.members[id] = m
-			g.orphan(id, m)
-			g.count()
-			g.bump()
+			m = newMember(info.at(), time.Now())
+			m.path.mtu, g.members[id] = k.MTU, m
+			g.detector.tell(id, m, life.Recall)
 		}
 		g.mu.Unlock()
 	}

@@ -3,6 +3,8 @@ package gossip
 import (
 	"slices"
 	"time"
+
+	"github.com/shoalnet/shoal/gossip/internal/life"
 )
 
 // Scope limits a node's gossip to its partners: the nodes that it shares a network with. The
@@ -76,7 +78,6 @@ type partner struct {
 	unapplied []arrival // shares that the consumer hasn't applied yet, oldest first
 	done      uint64    // of the newest share that the consumer has applied
 
-	doubted bool      // ping it in the next round
 	asked   bool      // a ping waits for its answer
 	askedAt time.Time // of the first such ping
 	recall  backoff
@@ -148,19 +149,25 @@ func (g *Gossip) setPartners(d *directory) {
 	for id, networks := range shared {
 		down := d.scope.Down[id]
 		p, m := g.partners[id], g.members[id]
-		if p == nil {
-			p = &partner{since: now, down: down}
-			g.partners[id] = p
-		}
 		if m == nil {
-			m = &member{assigned: true, up: !down, since: now}
+			var events []life.Event
+			if !down {
+				events = append(events, life.Join)
+			}
+			m = newMember(d.nodes[id].at(), now, events...)
 			g.members[id] = m
 		}
-		m.addr, m.up, m.holding = d.nodes[id].at(), m.up || m.holding, false
+		if p == nil {
+			p = &partner{since: now, down: down}
+			g.partners[id], m.doubted = p, false // the ring decides anew whom to ping
+		}
+		m.addr = d.nodes[id].at()
+		g.detector.tell(id, m, life.EnterRing)
 		if p.down != down {
-			p.down, p.doubted, p.recall = down, true, backoff{}
-			if down && m.up {
-				m.fails = max(m.fails, 1) // as for a hint
+			p.down, p.recall = down, backoff{}
+			g.detector.doubt(id)
+			if down {
+				g.detector.tell(id, m, life.Hint)
 			}
 		}
 		if !slices.Equal(p.networks, networks) {
@@ -174,9 +181,8 @@ func (g *Gossip) setPartners(d *directory) {
 // dropPartners is setScope for a cluster that is no longer large.
 func (g *Gossip) dropPartners() *delta {
 	g.partners = nil
-	for _, m := range g.members {
-		// memberlist hasn't met it yet.
-		m.holding, m.answers, m.up = m.up, !m.suspect, false
+	for id, m := range g.members {
+		g.detector.tell(id, m, life.LeaveRing)
 	}
 	for _, r := range g.recs {
 		r.outdated = r.outdated || r.cover != nil

@@ -79,7 +79,7 @@ type peerAddr struct {
 func (g *Gossip) living() []peerAddr {
 	out := make([]peerAddr, 0, len(g.members))
 	for id, m := range g.members {
-		if m.reachable() {
+		if m.life.Reachable() {
 			out = append(out, peerAddr{id, m.addr})
 		}
 	}

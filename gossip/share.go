@@ -108,11 +108,11 @@ func (g *Gossip) sendShare(id string) {
 		return
 	}
 	// A large share needs one of a few connections, which a silent node would block.
-	listens := m.up && !m.suspect && p.heard != nil || p.invited
+	listens := m.life.Listed() && !m.life.Silent() && p.heard != nil || p.invited
 	p.due, p.invited = false, false
 	p.retry = backoff{}
-	p.retry.next(time.Now(), g.pace.round(g.tune.PingInterval), g.tune.RejoinMax)
-	if p.held >= p.seq || !m.reachable() && !listens {
+	p.retry.next(time.Now(), g.detector.ringRound(), g.tune.RejoinMax)
+	if p.held >= p.seq || !m.life.Reachable() && !listens {
 		g.mu.Unlock()
 		return
 	}
@@ -189,12 +189,12 @@ func (g *Gossip) takeShare(d *delta, c cover) (reply []outgoing) {
 			p.asked, p.askedAt = true, time.Now()
 			return []outgoing{g.pingOf(d.node, p)}
 		}
-		if m.up {
+		if m.life.Listed() {
 			return nil // Applied sends the status
 		}
 	}
 	s := g.statusFor(d.node, p)
-	s.ask = !m.up
+	s.ask = !m.life.Listed()
 	switch {
 	case out == broken:
 		s.held = digestItem{}
@@ -246,7 +246,7 @@ func (g *Gossip) onStatus(msg *message) {
 		}
 		if s.ask {
 			a := g.statusFor(msg.from, p)
-			a.answer, a.ask = true, !m.up && !s.answer
+			a.answer, a.ask = true, !m.life.Listed() && !s.answer
 			reply = append(reply, g.statusTo(msg.from, a))
 		}
 	}
@@ -263,7 +263,7 @@ func (g *Gossip) takeStatus(p *partner, m *member, s status) {
 	}
 	// A share is repeated if the answer to a later ping lacks it. The status that a rejected share
 	// causes is no such answer, so two nodes that disagree don't keep each other busy.
-	lost := s.answer && p.asked && !p.askedAt.Before(p.sentAt) || s.ask && !m.up && s.proof == nil
+	lost := s.answer && p.asked && !p.askedAt.Before(p.sentAt) || s.ask && !m.life.Listed() && s.proof == nil
 	if p.held < p.seq && (lost || p.held < had || p.held >= p.sent) {
 		p.due, p.invited = true, true
 		poke(g.sharing)

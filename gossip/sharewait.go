@@ -22,7 +22,7 @@ type partnerWait struct {
 // first one that isn't. Under mu.
 func (w *partnerWait) settle(g *Gossip, all bool) {
 	for id, seq := range w.left {
-		if p, m := g.partners[id], g.members[id]; p == nil || m == nil || !m.reachable() || p.down && m.suspect || w.done(p, seq) {
+		if p, m := g.partners[id], g.members[id]; p == nil || m == nil || !m.life.Reachable() || p.down && m.life.Silent() || w.done(p, seq) {
 			delete(w.left, id)
 		} else if !all {
 			return
@@ -113,7 +113,7 @@ func (p *partner) told(networks []string) bool {
 // heardAll reports whether every living partner has sent its share. Under mu.
 func (g *Gossip) heardAll() bool {
 	for id, p := range g.partners {
-		if g.members[id].reachable() && !p.told(nil) {
+		if g.members[id].life.Reachable() && !p.told(nil) {
 			return false
 		}
 	}

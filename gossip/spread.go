@@ -66,7 +66,7 @@ func (s *spreader) choose() (out []peerAddr) {
 	defer s.g.mu.Unlock()
 	var silent []peerAddr
 	for _, p := range s.g.living() {
-		if s.g.members[p.id].suspect {
+		if s.g.members[p.id].life.Silent() {
 			silent = append(silent, p)
 		} else if out = append(out, p); len(out) == spreadNodes {
 			return out

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalnet/shoal/gossip/internal/life"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
@@ -98,19 +99,19 @@ func (g *Gossip) accept(d *delta, now time.Time, force bool) (out outcome, own *
 	r.unpark(now)
 	r.prune(now, g.tune.TombstoneMax, g.tune.TombstoneAge)
 	r.rev = g.bump()
-	if m := g.members[d.node]; m != nil && r.left != m.left && (r.left || wasLeft) {
-		m.left, m.since = r.left, now
-		if m.left {
-			m.holding = false
-			g.log.Info("node has left", "node", d.node)
-			for a, p := range g.peers { // if it comes back, it will call
-				if p.node == d.node {
-					delete(g.peers, a)
-					g.dirty = true
-				}
+	switch m := g.members[d.node]; {
+	case m == nil || r.left == m.life.Left():
+	case r.left:
+		g.detector.tell(d.node, m, life.Leave)
+		g.log.Info("node has left", "node", d.node)
+		for a, p := range g.peers { // if it comes back, it will call
+			if p.node == d.node {
+				delete(g.peers, a)
+				g.dirty = true
 			}
 		}
-		g.count()
+	case wasLeft:
+		g.detector.tell(d.node, m, life.Return)
 	}
 	return out, nil
 }
@@ -126,10 +127,9 @@ func (g *Gossip) hidden(node string, epoch uint64) bool {
 		return true
 	}
 	delete(g.banned, node)
-	if m := g.members[node]; m != nil && m.forgotten {
-		m.forgotten = false
+	if m := g.members[node]; m != nil && m.life.Dismissed() {
+		g.detector.tell(node, m, life.Pardon)
 		g.addPeer(m.addr, node)
-		g.count()
 		g.bump()
 	}
 	return false
@@ -217,7 +217,7 @@ func (g *Gossip) repair(ctx context.Context, node string, from peerAddr, wait ti
 			return
 		}
 		to := from
-		if m := g.members[node]; m != nil && m.reachable() && !m.suspect && try%2 == 0 {
+		if m := g.members[node]; m != nil && m.life.Reachable() && !m.life.Silent() && try%2 == 0 {
 			to = peerAddr{node, m.addr}
 		}
 		w := want{node: node, epoch: r.epoch, seq: r.seq}
@@ -285,7 +285,7 @@ func (g *Gossip) digest() []digestItem {
 			m := g.members[id]
 			// A record that says "left" of a node that is back is of a
 			// former process, and would make others think it gone.
-			if m == nil || r.left == m.reachable() || r.left && now.Sub(r.leftAt) > leftShown {
+			if m == nil || r.left == m.life.Reachable() || r.left && now.Sub(r.leftAt) > leftShown {
 				continue
 			}
 		}
@@ -362,7 +362,7 @@ func (g *Gossip) compareEach(from string, theirs []digestItem) (behind []want, a
 // Under mu.
 func (g *Gossip) knows(m *message) bool {
 	p := g.members[m.from]
-	return p != nil && p.up && p.addr == m.addr
+	return p != nil && p.life.Listed() && p.addr == m.addr
 }
 
 func (g *Gossip) onDigest(m *message) {
@@ -684,7 +684,7 @@ func (g *Gossip) onFetchReply(m *message) {
 
 // addrOf is where a member listens. Under mu.
 func (g *Gossip) addrOf(id string) (netip.AddrPort, bool) {
-	if m := g.members[id]; m != nil && m.reachable() {
+	if m := g.members[id]; m != nil && m.life.Reachable() {
 		return m.addr, true
 	}
 	return netip.AddrPort{}, false

@@ -262,14 +262,15 @@ func (g *Gossip) SetDirectory(in Directory) {
 			// anything that it signs with the new one. It is not dropped: the
 			// node has not spoken yet, and its tasks go on.
 			r.outdated = true
-			if m := g.members[id]; m != nil && m.reachable() && d.scope == nil {
+			if m := g.members[id]; m != nil && m.life.Reachable() && d.scope == nil {
 				ask = append(ask, peerAddr{id, m.addr})
 			}
 		}
 	}
 	for id, m := range g.members {
 		_, ok := d.nodes[id]
-		if m.assigned = ok; !ok && !m.up {
+		g.detector.tell(id, m, assignment(ok))
+		if !ok && !m.life.Listed() {
 			delete(g.members, id)
 		}
 	}

@@ -26,7 +26,7 @@ import (
 //     the accused vouched for. Accusations can't be signed (memberlist passes on
 //     its own encoding of them), so whoever has the key can make them: the
 //     accused refutes them, the others ask it themselves before they believe it
-//     (member.answers), and managers go by its reports. Without the bound an
+//     (life.Answering), and managers go by its reports. Without the bound an
 //     accusation in the last incarnation, 2^32-1, would make the accused wrap to
 //     0, which nobody believes;
 //   - no compressed frames, which memberlist unpacks 1,000-fold into memory, and
