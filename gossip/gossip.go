@@ -70,6 +70,7 @@ type Gossip struct {
 	rejoin   chan struct{} // wakes the rejoin loop
 	metas    chan struct{} // wakes the loop that advertises metadata
 	sharing  chan struct{} // wakes the loop that sends shares
+	saving   chan struct{} // wakes the loop that writes the epoch and the peer list
 	rescoped chan struct{} // tells Run that the cluster became large or small
 	ids      atomic.Uint64 // of requests; begins at random
 	stats    counters
@@ -159,7 +160,7 @@ func Open(cfg Config) (*Gossip, error) {
 		cfg: cfg, tune: cfg.Tuning.withDefaults(), log: cfg.Log.With("component", "gossip"),
 		folder:  filepath.Join(cfg.DataDir, "gossip"),
 		changed: make(chan struct{}, 1), rejoin: make(chan struct{}, 1), metas: make(chan struct{}, 1),
-		sharing: make(chan struct{}, 1), rescoped: make(chan struct{}, 1),
+		sharing: make(chan struct{}, 1), saving: make(chan struct{}, 1), rescoped: make(chan struct{}, 1),
 		reliable: make(chan struct{}, reliableParallel), serving: make(chan struct{}, serveMax), fetching: make(chan struct{}, fetchMax),
 		name: cfg.Name, number: cfg.Number, role: cfg.Role,
 		rev:     1,
@@ -289,6 +290,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	g.spawn(g.syncLoop)
 	g.spawn(g.janitorLoop)
 	g.spawn(g.keepLoop)
+	g.spawn(g.saveLoop)
 	var err error
 	for err == nil && ctx.Err() == nil {
 		conf := g.memberlistConfig()
@@ -603,10 +605,10 @@ func (g *Gossip) checkSelf(d *delta) *delta {
 	if !self.newer(d.epoch, d.seq) && !differs || g.left {
 		return nil
 	}
-	next, err := nextEpoch(g.folder, d.epoch, g.log)
-	if g.epochDue = err != nil; g.epochDue {
-		g.noteDisk(err)
-	}
+	// A process that ends before the epoch is saved has a successor that meets this record, and moves on again.
+	next := min(max(self.epoch, d.epoch)+1, maxEpoch)
+	g.epochDue = true
+	poke(g.saving)
 	g.log.Warn("another node has a newer record of this node; increasing the epoch", "epoch", self.epoch, "theirs", d.epoch, "now", next)
 	g.stats.epochBumps.Add(1)
 	self.epoch = next
@@ -647,14 +649,14 @@ func (g *Gossip) onMeta(raw []byte) {
 }
 
 // Join adds addresses to the durable peer list. Those that no living member has
-// are tried for ever, in the background. It never blocks on the network.
+// are tried for ever, in the background. It waits neither for the network nor for the disk.
 func (g *Gossip) Join(addrs []netip.AddrPort) {
 	g.mu.Lock()
 	for _, a := range addrs {
 		g.addPeer(a, "")
 	}
 	g.mu.Unlock()
-	g.savePeers()
+	poke(g.saving)
 	poke(g.rejoin)
 }
 
@@ -774,7 +776,7 @@ func (g *Gossip) Forget(nodeID string) {
 	}
 	g.bump()
 	g.mu.Unlock()
-	g.savePeers()
+	poke(g.saving)
 }
 
 // Leave withdraws this node's endpoints and tells the others that it goes.

@@ -227,7 +227,7 @@ func (g *Gossip) janitorLoop(ctx context.Context) {
 		dirty := g.dirty || g.epochDue
 		g.mu.Unlock()
 		if dirty {
-			g.savePeers()
+			poke(g.saving)
 		}
 		if now := time.Now(); now.Sub(told) >= tellEvery && g.wall.tell() {
 			told = now
@@ -312,8 +312,21 @@ func (g *Gossip) addPeer(a netip.AddrPort, node string) {
 	}
 }
 
+// saveLoop calls savePeers when it is woken. Only this loop and keepLoop wait for the disk, so a node whose disk stalls
+// still answers, and sends its endpoints.
+func (g *Gossip) saveLoop(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-g.saving:
+			g.savePeers()
+		}
+	}
+}
+
 // savePeers keeps the peer list, and the epoch where that is due. The janitor
-// calls again while the disk takes neither.
+// asks again while the disk takes neither.
 func (g *Gossip) savePeers() {
 	g.saveMu.Lock()
 	defer g.saveMu.Unlock()

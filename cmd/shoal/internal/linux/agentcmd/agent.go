@@ -55,11 +55,15 @@ Their sockets would give a task control of the cluster or the node.`,
 				return cli.UsageError(cmd, fmt.Errorf("--log-level %q: use debug, info, warn or error", logLevel))
 			}
 			opt := &slog.HandlerOptions{Level: level}
+			out := quiet.NewWriter(c.Err, func(lines int) {
+				cfg.Log.Warn("log lines were lost, because the log's file or reader stalled", "lines", lines)
+			})
+			defer out.Close()
 			switch logFormat {
 			case "text":
-				cfg.Log = slog.New(quiet.New(slog.NewTextHandler(c.Err, opt)))
+				cfg.Log = slog.New(quiet.New(slog.NewTextHandler(out, opt)))
 			case "json":
-				cfg.Log = slog.New(quiet.New(slog.NewJSONHandler(c.Err, opt)))
+				cfg.Log = slog.New(quiet.New(slog.NewJSONHandler(out, opt)))
 			default:
 				return cli.UsageError(cmd, fmt.Errorf("--log-format %q: use text or json", logFormat))
 			}
