@@ -24,6 +24,8 @@ type Assignment struct {
 	Proxy spec.Proxy `json:"proxy,omitzero"`
 	// Addresses are all floating addresses of the cluster, by ID.
 	Addresses []spec.Address `json:"addresses,omitempty"`
+	// Dismissed are the endpoints that take no clients, whatever their nodes announce, by Key.
+	Dismissed []spec.Dismissal `json:"dismissed,omitempty"`
 	// Catalog has the services if Services is empty, as in an agent. Read them by [Assignment.AllServices].
 	Catalog *spec.Catalog `json:"-"`
 

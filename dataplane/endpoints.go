@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/spec"
@@ -22,6 +23,9 @@ type heard struct {
 	announced *spec.Roster
 	away      []spec.Endpoint // that were asked about
 	accepted  *spec.Roster    // of announced, those on the present networks that aren't refused, or their stand-ins
+	shown     *spec.Roster    // of accepted, those that aren't dismissed
+	shownOf   *spec.Roster    // accepted, when shown was made
+	dismissed []*spec.Endpoint
 }
 
 // take gives a View the endpoints of a snapshot.
@@ -51,8 +55,9 @@ func (k *heard) take(v *spec.View, in inputs, present map[string]bool) {
 		}
 	}
 	k.accepted, k.away = k.accepted.Edit(put, remove), nil
-	if v.Roster = k.accepted; len(in.gossip.Endpoints) > 0 {
-		v.Endpoints = k.accepted.Copies()
+	k.dismiss(v, in)
+	if len(in.gossip.Endpoints) > 0 {
+		v.Endpoints = v.Roster.Copies()
 	}
 	for _, e := range in.gossip.Away {
 		if !present[e.Network] {
@@ -62,6 +67,22 @@ func (k *heard) take(v *spec.View, in inputs, present map[string]bool) {
 			v.Away = append(v.Away, e)
 		}
 	}
+}
+
+// dismiss gives a View the accepted endpoints. Those that the managers have dismissed keep only their routes: their
+// programs may still serve clients of their own node, and need other services for that.
+func (k *heard) dismiss(v *spec.View, in inputs) {
+	var dismissed []*spec.Endpoint
+	for i := 0; in.assigned != nil && i < len(in.assigned.Dismissed); i++ {
+		d := in.assigned.Dismissed[i]
+		if e := k.accepted.First(d.Task, d.Network); e != nil && e.Node != in.self {
+			dismissed, v.Away = append(dismissed, e), append(v.Away, *e)
+		}
+	}
+	if k.shownOf != k.accepted || !slices.Equal(dismissed, k.dismissed) {
+		k.shown, k.shownOf, k.dismissed = k.accepted.Edit(nil, dismissed), k.accepted, dismissed
+	}
+	v.Roster = k.shown
 }
 
 // news returns the endpoints to ask about, and those that are gone from the present networks.

@@ -99,6 +99,8 @@ type Status struct {
 	Err      string `json:"err,omitempty"`       // why it ended, when that is not its exit status
 	// Cause has the code of Err. A runtime may leave it empty.
 	Cause spec.Cause `json:"cause,omitzero"`
+	// Inferred is set if nothing has recorded the end: the program is merely gone, as after a boot.
+	Inferred bool `json:"inferred,omitempty"`
 	// Note is what a person should know of a task for as long as it lasts: that its output
 	// can't be kept.
 	Note      string    `json:"note,omitempty"`

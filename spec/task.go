@@ -96,6 +96,9 @@ type TaskStatus struct {
 	Paused bool `json:"paused,omitempty" level:"5"`
 	// Cause is Message as a value.
 	Cause Cause `json:"cause,omitzero" level:"13"`
+	// Inferred is set with the release of a single writer whose end the node did not see. Another machine with a copy
+	// of the node's disk may still run it.
+	Inferred bool `json:"inferred,omitempty" level:"25"`
 }
 
 // Stopping is how a task is to be stopped, where who stops it says so: the other fields

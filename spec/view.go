@@ -208,7 +208,7 @@ type View struct {
 	Addresses []Address  // all floating addresses, by ID
 	Endpoints []Endpoint // those on Networks, of peers that aren't dead, by Key; read them by [View.AllEndpoints]
 	Roster    *Roster    // has them if Endpoints is empty, as in an agent's Views
-	Away      []Endpoint // those of peers that are Away, in the order of Endpoints: they have routes, and nothing else
+	Away      []Endpoint // those of peers that are Away, and dismissed ones, in the order of Endpoints: they have routes, and nothing else
 	Sandboxes []Sandbox  // by Task
 	Labels    NodeLabels // of nodes, that Services are balanced by
 }

@@ -24,7 +24,8 @@ type Assignment struct {
 	Trust    *Trust // nil: none
 	Level    int    // the cluster's
 
-	Addresses []spec.Address // all, by ID
+	Addresses []spec.Address   // all, by ID
+	Dismissed []spec.Dismissal // on Networks, by Key
 }
 
 // RoleOf is a node's role by its ID; "" of one that is not in the cluster.
@@ -52,7 +53,7 @@ func (s *State) AssignmentFor(nodeID string) (Assignment, error) {
 
 // Delta is how an assignment differs from an earlier one of the same node.
 type Delta struct {
-	// Assignment is as it is now, but of Tasks, Services and Nodes only what is new or
+	// Assignment is as it is now, but of Tasks, Services, Nodes and Dismissed only what is new or
 	// changed. Its Index is never less than Since.
 	Assignment
 	Since uint64 // index of the earlier one; 0: this is whole, whatever was before
@@ -95,6 +96,7 @@ func (s *State) assignment(nodeID string, since, nodesSince uint64, had map[stri
 		a.Networks = append(a.Networks, s.networks[id].Network)
 	}
 	s.addServices(&a, has, had)
+	s.dismissals.addTo(&a, has, had)
 	if nodesSince == 0 || max(s.listed, s.certified) > nodesSince {
 		for _, n := range s.order {
 			if !n.expelled && (nodesSince == 0 || n.Version > nodesSince) {
@@ -167,7 +169,7 @@ func told(v spec.Service) spec.Service {
 	return v
 }
 
-// departed is a service, a task or a node that is no more, since a raft index.
+// departed is a service, a task, a node or a dismissal that is no more, since a raft index.
 type departed struct {
 	index    uint64
 	id       string

@@ -96,6 +96,8 @@ type Command struct {
 
 	EndLeases      *EndLeases      `json:"end_leases,omitempty" level:"14"`
 	ForgetRequests *ForgetRequests `json:"forget_requests,omitempty" level:"14"`
+
+	HoldLease *HoldLease `json:"hold_lease,omitempty" level:"25"`
 }
 
 // Cluster is what is fixed at init.

@@ -126,6 +126,7 @@ func (s *State) reindex() {
 	for _, n := range s.uncounted {
 		s.count(n)
 	}
+	s.dismissals.review(s)
 	if s.listed == s.index {
 		old := slices.ContainsFunc(s.order, func(n *node) bool { return n.Level < levels.Large && !n.expelled })
 		if old != s.hasOld {

@@ -203,6 +203,9 @@ func (r restorer) tasks() error {
 			}
 		}
 		s.put(t)
+		if t.Status.State == spec.TaskLost {
+			s.dismissals.track(t, s.services[t.Service])
+		}
 	}
 	return cmp.Or(s.volumes.restore(in.Volumes, in.Moves, s.index), s.fetches.restore(in.Fetches, s.tasks))
 }

@@ -77,6 +77,7 @@ func (c *cluster) checkTold() {
 			}
 			is.Tasks = Merge(was.Tasks, is.Tasks, gone, func(t spec.Task) string { return t.ID })
 			is.Services = Merge(was.Services, is.Services, gone, func(v spec.Service) string { return v.ID })
+			is.Dismissed = Merge(was.Dismissed, is.Dismissed, gone, spec.Dismissal.Key)
 			is.Nodes = Merge(was.Nodes, is.Nodes, gone, func(n spec.Node) string { return n.ID })
 		}
 		want, err := json.Marshal(whole)

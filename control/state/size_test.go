@@ -25,6 +25,8 @@ func TestPackageStaysSmall(t *testing.T) {
 			{What: "methods of State", By: 4, Why: "the wrappers nameScopes and upgrade count"},
 			{What: "methods of State", By: 2, Why: "the query of services to rebalance"},
 			{What: "methods of State", By: 3, Why: "the accessor of the nodes' addresses, and what these and backends need of the state"},
+			{What: "methods of State", By: 3, Why: "the review of dismissals, and whether a node follows them"},
+			{What: "fields of State", By: 1, Why: "dismissals"},
 			{What: "fields of State", By: 1, Why: "the nodes' addresses"},
 			{What: "fields of State", By: 1, Why: "single writers"},
 			{What: "fields of State", By: 1, Why: "requests that take effect once"},

@@ -66,6 +66,7 @@ type State struct {
 	hasOld    bool       // a node has a lower feature level than levels.Large
 
 	surroundings *surroundings
+	dismissals   dismissals
 	everywhere   map[string]bool     // networks that published ports lead to, by ID
 	publishers   map[uint16][]string // sorted names of the services that publish a port
 	svcFolds     map[string]int      // how many of svcNames are this one in lower case
@@ -104,6 +105,8 @@ type service struct {
 
 	networks []*network // that it is on, or was
 	toAll    bool       // its last change concerned all nodes
+	// dismissed is the index at which one of its lost replicas was last dismissed. It is not in a snapshot.
+	dismissed uint64
 }
 
 type task struct {
@@ -625,6 +628,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.requests.forget(c.ForgetRequests)
 	case c.EndLeases != nil:
 		return s.writers.end(c.EndLeases)
+	case c.HoldLease != nil:
+		return s.writers.hold(c.HoldLease, s.tasks[c.HoldLease.Task])
 	case c.UpdateCluster != nil:
 		return s.updateCluster(c.UpdateCluster)
 	case c.ChangeAddress != nil:

@@ -313,6 +313,7 @@ func (s *State) report(t *task, st spec.TaskStatus, now int64) {
 	if len(st.Message) > maxMessage {
 		st.Message = strings.ToValidUTF8(st.Message[:maxMessage], "") + "…"
 	}
+	inferred := st.Inferred
 	st = t.withRecall(st)
 	if hasRun(st) {
 		s.volumes.open(t)
@@ -368,7 +369,7 @@ func (s *State) report(t *task, st spec.TaskStatus, now int64) {
 	}
 	if st.Released {
 		t.Status.Released = false
-		s.writers.release(t)
+		s.writers.release(t, inferred)
 		s.free(t)
 	}
 }
@@ -466,6 +467,7 @@ func (s *State) lose(t *task, now int64) {
 		t.was = t.Status.State
 	}
 	t.Status.State = spec.TaskLost
+	s.dismissals.track(t, s.services[t.Service])
 	t.explain(s.rules, cause.New(cause.NodeDown))
 	defer s.taskEvent(t, spec.TaskLost.String())
 	if n := s.nodes[t.Node]; n != nil {

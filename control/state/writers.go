@@ -12,6 +12,9 @@ import (
 // A single writer runs only while the leader renews its lease. The lease begins when the task gets its node. It ends
 // when the node has released the task, or when the leader has not renewed it for so long that the task's shim has
 // killed it. Until then no other task of the slot gets a node. A lease outlasts its task's record and its node.
+//
+// A hypervisor may boot a copy of a machine while the original runs. So only one agent's process gets to start the task,
+// and a release ends the lease only if the node has seen the program's end.
 
 // A WriterLease says that a single writer may be running.
 type WriterLease struct {
@@ -22,6 +25,16 @@ type WriterLease struct {
 	NodeName string     `json:"node_name,omitempty" level:"14"`
 	Length   spec.Lease `json:"length,omitempty" level:"14"`
 	Writes   []string   `json:"writes,omitempty" level:"14"` // see writtenSources
+	// Holder is the agent's process that may start the task. It is empty until one asks.
+	Holder string `json:"holder,omitempty" level:"25"`
+	// Abandoned is set when the node has released the task without seeing its end. Only time ends the lease then.
+	Abandoned bool `json:"abandoned,omitempty" level:"25"`
+}
+
+// HoldLease gives a lease its holder, unless it has one.
+type HoldLease struct {
+	Task   string `json:"task,omitempty" level:"25"`
+	Holder string `json:"holder,omitempty" level:"25"`
 }
 
 // EndLeases ends leases that have run out.
@@ -63,10 +76,38 @@ func (w *writers) begin(t *task, n *node) {
 	}
 }
 
-// release ends the lease of a task that its node has released.
-func (w *writers) release(t *task) {
-	if t.Spec.SingleWriter {
-		w.leases = slices.DeleteFunc(w.leases, func(l WriterLease) bool { return l.Task == t.ID })
+// index returns the position of a task's lease, or -1.
+func (w *writers) index(task string) int {
+	return slices.IndexFunc(w.leases, func(l WriterLease) bool { return l.Task == task })
+}
+
+// earlierHolder stands for the process that has started a task before leases had holders.
+const earlierHolder = "earlier"
+
+func (w *writers) hold(c *HoldLease, t *task) Result {
+	i := w.index(c.Task)
+	if i < 0 || w.leases[i].Holder != "" {
+		return Result{}
+	}
+	w.leases[i].Holder = c.Holder
+	if t != nil && t.started != 0 {
+		w.leases[i].Holder = earlierHolder
+	}
+	return Result{}
+}
+
+// release ends the lease of a task that its node has released. If the node has only inferred the end of a program that
+// may have started, the lease stays until it runs out.
+func (w *writers) release(t *task, inferred bool) {
+	if !t.Spec.SingleWriter {
+		return
+	}
+	switch i := w.index(t.ID); {
+	case i < 0:
+	case inferred && (w.leases[i].Holder != "" || t.started != 0):
+		w.leases[i].Abandoned = true
+	default:
+		w.leases = slices.Delete(w.leases, i, i+1)
 	}
 }
 
@@ -183,6 +224,8 @@ func (w *writers) explain(l WriterLease) spec.Cause {
 		return waits("the leases of the lost managers run out %s after the recovery", wait)
 	case !ok:
 		return waits("%s was removed, and its lease runs out %s after the last renewal", l.NodeName, wait)
+	case l.Abandoned:
+		return waits("%s has booted without seeing its end, and its lease runs out %s after the last renewal", n.Name, wait)
 	case n.Status != spec.NodeDown:
 		return afterOld
 	case n.Level < spec.LevelSingleWriter:
@@ -213,7 +256,7 @@ const (
 func (ls Leases) Verdict(task, node string, starting bool) LeaseVerdict {
 	all := ls.w.leases
 	i := slices.IndexFunc(all, func(l WriterLease) bool { return l.Task == task && l.Node == node })
-	if _, member := ls.w.env.NodeByID(node); i < 0 || !member {
+	if _, member := ls.w.env.NodeByID(node); i < 0 || !member || all[i].Abandoned {
 		return LeaseOver
 	}
 	if starting && slices.ContainsFunc(all, func(l WriterLease) bool { return l.Node == "" && l.Service == all[i].Service }) {
@@ -222,11 +265,20 @@ func (ls Leases) Verdict(task, node string, starting bool) LeaseVerdict {
 	return LeaseGranted
 }
 
-// All returns the leases. Of these, silent are those that only time can end, because their nodes are down or gone.
+// Holder returns the agent's process that may start a task, or "" if none has asked.
+func (ls Leases) Holder(task string) string {
+	if i := ls.w.index(task); i >= 0 {
+		return ls.w.leases[i].Holder
+	}
+	return ""
+}
+
+// All returns the leases. Of these, silent are those that only time can end: they are abandoned, or their nodes are down
+// or gone.
 func (ls Leases) All() (all, silent []WriterLease) {
 	for _, l := range ls.w.leases {
 		// A node that was downgraded may have started the task without a lease.
-		if n, ok := ls.w.env.NodeByID(l.Node); !ok || n.Status == spec.NodeDown && n.Level >= spec.LevelSingleWriter {
+		if n, ok := ls.w.env.NodeByID(l.Node); !ok || l.Abandoned || n.Status == spec.NodeDown && n.Level >= spec.LevelSingleWriter {
 			silent = append(silent, l)
 		}
 	}

@@ -93,7 +93,7 @@ func (r *Reports) Behind(st *state.State, v spec.Service) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []string
-	for _, n := range st.Awaited(v.ID, func(id string) bool { return r.applied[id] < v.Version }) {
+	for _, n := range st.Awaited(v.ID, func(id string) bool { return !st.Follows(id, v.ID, r.applied[id]) }) {
 		if n.Status == spec.NodeReady {
 			out = append(out, n.Name)
 		}

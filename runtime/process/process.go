@@ -340,7 +340,7 @@ func (r *Runtime) conclude(e *entry) {
 	}
 	if e.status.State != runtime.Exited {
 		e.status.State, e.status.PID, e.status.ExitCode, e.status.ExitedAt = runtime.Exited, 0, 137, time.Now()
-		e.status.Err = "its node was restarted, or the process that watched it was killed"
+		e.status.Err, e.status.Inferred = "its node was restarted, or the process that watched it was killed", true
 		_ = writeJSON(filepath.Join(r.taskDir(e.status.ID), exitFile), e.status)
 	}
 }

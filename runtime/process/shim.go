@@ -576,7 +576,7 @@ func (s *shim) finish(logs *sync.WaitGroup, code int, startErr string) {
 	s.mu.Lock()
 	final = s.status
 	if s.halted && startErr == "" {
-		startErr = "stopped with its machine"
+		startErr, final.Cause = "stopped with its machine", cause.New(cause.NodeRestarted)
 	}
 	s.mu.Unlock()
 	if leaseOver {

@@ -3,6 +3,7 @@ package report
 import (
 	"time"
 
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -22,7 +23,11 @@ func (r *Reporter) Alone(t spec.Task, end spec.TaskStatus) (delay time.Duration,
 		return 0, false
 	}
 	sp := s.Spec
-	if ok = sp.Restarts(end.State) && (sp.RestartMax == 0 || t.Attempt < sp.RestartMax); ok && r.withdraw != nil {
+	allowed := sp.RestartMax == 0 || t.Attempt < sp.RestartMax
+	if end.Cause.Code == cause.NodeRestarted {
+		allowed = !sp.Job() // a boot is no attempt, and another node may have completed a job meanwhile
+	}
+	if ok = sp.Restarts(end.State) && allowed; ok && r.withdraw != nil {
 		r.withdraw() // a report that waits for a leader would have the replica replaced
 	}
 	return sp.RestartWaitAfter(end.State, t.Attempt+1), ok

@@ -249,6 +249,12 @@ func (r *Reporter) keepNews(statuses map[string]spec.TaskStatus, a *assignment.A
 			delete(r.acked, id)
 		}
 	}
+	if a == nil || a.Level < levels.Inferred {
+		for id, st := range statuses {
+			st.Inferred = false
+			statuses[id] = st
+		}
+	}
 	if a == nil || a.Level < levels.Health {
 		for id, st := range statuses {
 			if st.Health = ""; a == nil || a.Level < levels.Updates {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -44,7 +45,7 @@ func (m *Tasks) Run(ctx context.Context, self string, assigned func() (a *assign
 		}
 	}
 	if a, fresh := assigned(); a != nil {
-		m.Assign(self, a.Tasks, fresh)
+		m.Assign(self, startable(a, fresh), fresh)
 	}
 	m.pruneBlobs()
 	m.node.Publish()
@@ -59,6 +60,18 @@ func (m *Tasks) Run(ctx context.Context, self string, assigned func() (a *assign
 			m.event(e.ID)
 		}
 	}
+}
+
+// startable returns the tasks of an assignment. One from the disk starts no job: another node may have completed it.
+func startable(a *assignment.Assignment, fresh bool) []spec.Task {
+	if fresh {
+		return a.Tasks
+	}
+	services := a.AllServices()
+	return slices.DeleteFunc(slices.Clone(a.Tasks), func(t spec.Task) bool {
+		s := services.Get(t.Service)
+		return s != nil && s.Spec.Job()
+	})
 }
 
 // adopt makes a runner for every task the runtime still has. It is called once,
@@ -92,6 +105,9 @@ func (m *Tasks) adopt(ctx context.Context, known []spec.Task) error {
 		if i := slices.IndexFunc(known, func(k spec.Task) bool { return k.ID == t.ID && k.Run >= t.Run }); i >= 0 {
 			t.Desired, t.Attachments, t.Ports, t.Name, t.Stopping = known[i].Desired, known[i].Attachments, known[i].Ports, known[i].Name, known[i].Stopping
 			t.Unready = known[i].Unready
+		}
+		if st.Inferred {
+			st.Cause = cause.New(cause.NodeRestarted)
 		}
 		m.log.Info("adopting task", "task", t.Name, "state", st.State, "pid", st.PID)
 		m.start(t, kept.Asked, &st)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -18,7 +19,7 @@ import (
 func booted(t *testing.T, task, cached spec.Task, configDir string) *bench {
 	t.Helper()
 	st := found(task, runtime.Exited, 137)
-	st.Err = "the machine was restarted"
+	st.Err, st.Inferred = "the machine was restarted", true
 	b := newBench(t, st)
 	b.blobs.dir = configDir
 	b.delay = time.Millisecond
@@ -38,6 +39,9 @@ func TestReplicaRestartsAfterBoot(t *testing.T) {
 	b.await("start t1")
 	b.listens("t1", true)
 	b.await("t1: running")
+	if task, _, _ := b.Find("t1"); task.Attempt != 0 {
+		t.Errorf("the boot counts as attempt %d", task.Attempt)
+	}
 	if down := b.Down(); len(down) > 0 {
 		t.Errorf("down: %v", down)
 	}
@@ -80,6 +84,38 @@ func TestReplicaStaysDownAfterBoot(t *testing.T) {
 		if _, down := b.Down()["t1"]; down != (name == "a single writer") {
 			t.Errorf("%s: listed as down: %t", name, down)
 		}
+	}
+}
+
+func TestWritersEndIsInferredOnlyWithoutARecord(t *testing.T) {
+	t.Parallel()
+	writer := replica(nil)
+	writer.Spec.SingleWriter = true
+	for _, inferred := range []bool{true, false} {
+		st := found(writer, runtime.Exited, 137)
+		st.Inferred = inferred
+		b := newBench(t, st)
+		if err := b.adopt(t.Context(), []spec.Task{writer}); err != nil {
+			t.Fatal(err)
+		}
+		for was := (spec.TaskStatus{}); !was.Released; was = b.Statuses()["t1"] {
+			if err := b.Changed(t.Context(), "t1", was); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := b.Statuses()["t1"]; got.Inferred != inferred {
+			t.Errorf("inferred: %t; the status is %+v", inferred, got)
+		}
+	}
+}
+
+func TestCachedAssignmentStartsNoJob(t *testing.T) {
+	t.Parallel()
+	a := &assignment.Assignment{}
+	a.Services = []spec.Service{{ID: "job", Spec: spec.ServiceSpec{Mode: spec.ModeReplicatedJob}}, {ID: "web"}}
+	a.Tasks = []spec.Task{{ID: "t1", Service: "job"}, {ID: "t2", Service: "web"}}
+	if got := startable(a, false); len(got) != 1 || got[0].ID != "t2" || len(startable(a, true)) != 2 {
+		t.Errorf("from the disk: %v", got)
 	}
 }
 

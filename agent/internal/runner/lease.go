@@ -67,7 +67,7 @@ func (r *runner) setLeased(leased bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if delete(r.leased, r.id); leased {
-		r.leased[r.id] = true
+		r.leased[r.id], r.witness = true, true
 		r.cfg.Leases.Wake()
 	}
 }

@@ -132,6 +132,7 @@ func (r *runner) recordSignal(signal string) {
 
 // adoptProgram takes over what an earlier agent has left. Tasks.mu is held.
 func (r *runner) adoptProgram(st runtime.Status) {
+	r.witness = !st.Inferred && st.State != runtime.Created
 	r.program = Program{Made: true, Running: st.State == runtime.Running, PID: st.PID, Started: st.StartedAt}
 	if st.State == runtime.Exited && !st.StartedAt.IsZero() {
 		r.program.Finished, r.program.ExitCode, r.program.Err = st.ExitedAt, st.ExitCode, errCause(st)

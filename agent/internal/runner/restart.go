@@ -160,14 +160,20 @@ func (r *runner) anew(ctx context.Context, why spec.Cause, delay time.Duration) 
 			pause = min(max(0, delay-time.Since(st.ExitedAt)), delay)
 		}
 	}
+	booted := false
 	r.set(func() {
-		r.task.Attempt++
+		booted = r.task.Service != "" && r.status.Cause.Code == cause.NodeRestarted
+		if !booted { // the machine has failed, not the program
+			r.task.Attempt++
+		}
 		r.task.Spec.Attach = false // nobody waits for its first words
 		r.status.ExitCode, r.status.PID, r.status.Released = st.ExitCode, 0, false
 		r.fell, r.fit, r.named, r.program.Restarting = false, fitness{}, nil, true
 	})
-	r.state(spec.TaskPreparing,
-		cause.With(why, cause.Restart, strconv.Itoa(r.task.Attempt), cause.Delay, pause.Round(time.Millisecond).String()))
+	if !booted {
+		why = cause.With(why, cause.Restart, strconv.Itoa(r.task.Attempt), cause.Delay, pause.Round(time.Millisecond).String())
+	}
+	r.state(spec.TaskPreparing, why)
 	r.takeDown(ctx)
 	for {
 		err := r.rt.Renew(ctx, r.id)

@@ -39,6 +39,7 @@ type runner struct {
 	backend    backendState  // of an attached container
 	heard      bool          // who ran it in the foreground knows of its end, or is gone
 	fell       bool          // its program ended by itself
+	witness    bool          // this agent knows whether the program ran, and how it ended
 	pause      time.Duration // before it was last started again
 	pausing    sync.Mutex    // held by who freezes it, or has it go on, and by health checks
 	endCheck   func()        // ends a health check; nil: there was none yet

@@ -117,7 +117,7 @@ func (r *runner) release(ctx context.Context) {
 	}
 	r.set(func() {
 		r.status.Released, r.status.PID, r.program.Restarting = true, 0, false
-		r.status.At = time.Now().UnixMilli()
+		r.status.At, r.status.Inferred = time.Now().UnixMilli(), r.task.Spec.SingleWriter && !r.witness
 	})
 }
 

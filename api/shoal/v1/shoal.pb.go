@@ -5188,12 +5188,13 @@ type TaskStatus struct {
 	Pid           int32                  `protobuf:"varint,4,opt,name=pid,proto3" json:"pid,omitempty"`
 	AtMs          int64                  `protobuf:"varint,5,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
 	Released      bool                   `protobuf:"varint,6,opt,name=released,proto3" json:"released,omitempty"`
-	Wired         uint64                 `protobuf:"varint,7,opt,name=wired,proto3" json:"wired,omitempty"`       // version of the task whose attachments are carried out
-	Listened      bool                   `protobuf:"varint,8,opt,name=listened,proto3" json:"listened,omitempty"` // its program has listened where others reach it
-	Run           int32                  `protobuf:"varint,9,opt,name=run,proto3" json:"run,omitempty"`           // the task's that this is of
-	Health        string                 `protobuf:"bytes,10,opt,name=health,proto3" json:"health,omitempty"`     // what its health check says: starting, healthy, unhealthy; empty without one
-	Paused        bool                   `protobuf:"varint,11,opt,name=paused,proto3" json:"paused,omitempty"`    // its processes are frozen
-	Cause         *Cause                 `protobuf:"bytes,12,opt,name=cause,proto3" json:"cause,omitempty"`       // of the message
+	Wired         uint64                 `protobuf:"varint,7,opt,name=wired,proto3" json:"wired,omitempty"`        // version of the task whose attachments are carried out
+	Listened      bool                   `protobuf:"varint,8,opt,name=listened,proto3" json:"listened,omitempty"`  // its program has listened where others reach it
+	Run           int32                  `protobuf:"varint,9,opt,name=run,proto3" json:"run,omitempty"`            // the task's that this is of
+	Health        string                 `protobuf:"bytes,10,opt,name=health,proto3" json:"health,omitempty"`      // what its health check says: starting, healthy, unhealthy; empty without one
+	Paused        bool                   `protobuf:"varint,11,opt,name=paused,proto3" json:"paused,omitempty"`     // its processes are frozen
+	Cause         *Cause                 `protobuf:"bytes,12,opt,name=cause,proto3" json:"cause,omitempty"`        // of the message
+	Inferred      bool                   `protobuf:"varint,13,opt,name=inferred,proto3" json:"inferred,omitempty"` // of a released single writer: its node did not see the program's end
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5310,6 +5311,13 @@ func (x *TaskStatus) GetCause() *Cause {
 		return x.Cause
 	}
 	return nil
+}
+
+func (x *TaskStatus) GetInferred() bool {
+	if x != nil {
+		return x.Inferred
+	}
+	return false
 }
 
 // Stopping is how a task is to be stopped, where who stops it says so.
@@ -14897,6 +14905,7 @@ type RenewLeasesRequest struct {
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`         // ID, the caller's own
 	Running       []string               `protobuf:"bytes,2,rep,name=running,proto3" json:"running,omitempty"`   // IDs of tasks
 	Starting      []string               `protobuf:"bytes,3,rep,name=starting,proto3" json:"starting,omitempty"` // the same, of those whose programs don't run yet
+	Holder        string                 `protobuf:"bytes,4,opt,name=holder,proto3" json:"holder,omitempty"`     // with starting: a random ID of the agent's process. Only one process gets to start a task
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14950,6 +14959,13 @@ func (x *RenewLeasesRequest) GetStarting() []string {
 		return x.Starting
 	}
 	return nil
+}
+
+func (x *RenewLeasesRequest) GetHolder() string {
+	if x != nil {
+		return x.Holder
+	}
+	return ""
 }
 
 type RenewLeasesResponse struct {
@@ -15287,7 +15303,10 @@ type AssignmentsResponse struct {
 	Addresses []*Address `protobuf:"bytes,70,rep,name=addresses,proto3" json:"addresses,omitempty"` // all
 	// Of a sign of life: the next one may take so long. The caller answers with a report, and sends
 	// further ones only with news. 0: it reports each second.
-	RestMs        int64 `protobuf:"varint,15,opt,name=rest_ms,json=restMs,proto3" json:"rest_ms,omitempty"`
+	RestMs int64 `protobuf:"varint,15,opt,name=rest_ms,json=restMs,proto3" json:"rest_ms,omitempty"`
+	// Endpoints on the networks whose tasks were replaced or removed while their nodes were down. With since, only
+	// the new ones; gone has the others' ends, as TASK/NETWORK.
+	Dismissed     []*AssignmentsResponse_Dismissal `protobuf:"bytes,16,rep,name=dismissed,proto3" json:"dismissed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15439,6 +15458,13 @@ func (x *AssignmentsResponse) GetRestMs() int64 {
 		return x.RestMs
 	}
 	return 0
+}
+
+func (x *AssignmentsResponse) GetDismissed() []*AssignmentsResponse_Dismissal {
+	if x != nil {
+		return x.Dismissed
+	}
+	return nil
 }
 
 // Trust is what every node must know to tell its own from others.
@@ -25125,6 +25151,58 @@ func (x *CheckChangesResponse_Result) GetWarnings() []string {
 	return nil
 }
 
+type AssignmentsResponse_Dismissal struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`       // ID
+	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"` // ID
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AssignmentsResponse_Dismissal) Reset() {
+	*x = AssignmentsResponse_Dismissal{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AssignmentsResponse_Dismissal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AssignmentsResponse_Dismissal) ProtoMessage() {}
+
+func (x *AssignmentsResponse_Dismissal) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AssignmentsResponse_Dismissal.ProtoReflect.Descriptor instead.
+func (*AssignmentsResponse_Dismissal) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215, 0}
+}
+
+func (x *AssignmentsResponse_Dismissal) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *AssignmentsResponse_Dismissal) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
 type AssignmentsResponse_Hosts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Network       string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"` // ID
@@ -25135,7 +25213,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25147,7 +25225,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25160,7 +25238,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215, 1}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -25188,7 +25266,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25200,7 +25278,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25255,7 +25333,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25267,7 +25345,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25359,7 +25437,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25371,7 +25449,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25431,7 +25509,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25443,7 +25521,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25508,7 +25586,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25520,7 +25598,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25582,7 +25660,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25594,7 +25672,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25637,7 +25715,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25649,7 +25727,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25708,7 +25786,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25720,7 +25798,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25800,7 +25878,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25812,7 +25890,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[408]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25877,7 +25955,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[410]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25889,7 +25967,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[410]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25959,7 +26037,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[412]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25971,7 +26049,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[412]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26048,7 +26126,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26060,7 +26138,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26258,7 +26336,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26270,7 +26348,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26327,7 +26405,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[416]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26339,7 +26417,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[416]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26401,7 +26479,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[417]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26413,7 +26491,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[417]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26463,7 +26541,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26475,7 +26553,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26549,7 +26627,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26561,7 +26639,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26692,7 +26770,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26704,7 +26782,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26749,7 +26827,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26761,7 +26839,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26836,7 +26914,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26848,7 +26926,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26892,7 +26970,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[430]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26904,7 +26982,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[430]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26977,7 +27055,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[430]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26989,7 +27067,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[430]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27064,7 +27142,7 @@ type EnableMeshResponse_Outside struct {
 
 func (x *EnableMeshResponse_Outside) Reset() {
 	*x = EnableMeshResponse_Outside{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[432]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27076,7 +27154,7 @@ func (x *EnableMeshResponse_Outside) String() string {
 func (*EnableMeshResponse_Outside) ProtoMessage() {}
 
 func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[432]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27704,7 +27782,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\aservice\x18\t \x01(\tR\aservice\x12\x14\n" +
 	"\x05links\x18\n" +
 	" \x03(\tR\x05links\x12\x16\n" +
-	"\x06tenure\x18\v \x01(\x04R\x06tenure\"\xb7\x02\n" +
+	"\x06tenure\x18\v \x01(\x04R\x06tenure\"\xd3\x02\n" +
 	"\n" +
 	"TaskStatus\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x18\n" +
@@ -27719,7 +27797,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06health\x18\n" +
 	" \x01(\tR\x06health\x12\x16\n" +
 	"\x06paused\x18\v \x01(\bR\x06paused\x12%\n" +
-	"\x05cause\x18\f \x01(\v2\x0f.shoal.v1.CauseR\x05cause\"O\n" +
+	"\x05cause\x18\f \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12\x1a\n" +
+	"\binferred\x18\r \x01(\bR\binferred\"O\n" +
 	"\bStopping\x12\x16\n" +
 	"\x06signal\x18\x01 \x01(\tR\x06signal\x12\x1e\n" +
 	"\bgrace_ns\x18\x02 \x01(\x03H\x00R\agraceNs\x88\x01\x01B\v\n" +
@@ -28481,11 +28560,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\"9\n" +
 	"\x11TaskBlobsResponse\x12$\n" +
-	"\x05blobs\x18\x01 \x03(\v2\x0e.shoal.v1.BlobR\x05blobs\"^\n" +
+	"\x05blobs\x18\x01 \x03(\v2\x0e.shoal.v1.BlobR\x05blobs\"v\n" +
 	"\x12RenewLeasesRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\arunning\x18\x02 \x03(\tR\arunning\x12\x1a\n" +
-	"\bstarting\x18\x03 \x03(\tR\bstarting\"C\n" +
+	"\bstarting\x18\x03 \x03(\tR\bstarting\x12\x16\n" +
+	"\x06holder\x18\x04 \x01(\tR\x06holder\"C\n" +
 	"\x13RenewLeasesResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x03(\tR\agranted\x12\x12\n" +
 	"\x04over\x18\x02 \x03(\tR\x04over\"\x87\x03\n" +
@@ -28512,7 +28592,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06deltas\x18\x02 \x01(\bR\x06deltas\x12\x1f\n" +
 	"\vnodes_since\x18\x03 \x01(\x04R\n" +
 	"nodesSince\x12\x14\n" +
-	"\x05rests\x18\x04 \x01(\bR\x05rests\"\xb6\x05\n" +
+	"\x05rests\x18\x04 \x01(\bR\x05rests\"\xb8\x06\n" +
 	"\x13AssignmentsResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12$\n" +
@@ -28531,7 +28611,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05hosts\x18\r \x03(\v2#.shoal.v1.AssignmentsResponse.HostsR\x05hosts\x12 \n" +
 	"\tnodes_sum\x18\x0e \x01(\x04H\x00R\bnodesSum\x88\x01\x01\x12/\n" +
 	"\taddresses\x18F \x03(\v2\x11.shoal.v1.AddressR\taddresses\x12\x17\n" +
-	"\arest_ms\x18\x0f \x01(\x03R\x06restMs\x1a7\n" +
+	"\arest_ms\x18\x0f \x01(\x03R\x06restMs\x12E\n" +
+	"\tdismissed\x18\x10 \x03(\v2'.shoal.v1.AssignmentsResponse.DismissalR\tdismissed\x1a9\n" +
+	"\tDismissal\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
+	"\anetwork\x18\x02 \x01(\tR\anetwork\x1a7\n" +
 	"\x05Hosts\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
 	"\x05nodes\x18\x02 \x03(\tR\x05nodesB\f\n" +
@@ -29632,7 +29716,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 432)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 433)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -30028,45 +30112,46 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*ShowCAResponse_Root)(nil),               // 391: shoal.v1.ShowCAResponse.Root
 	nil,                                       // 392: shoal.v1.UpdateBlobRequest.LabelsEntry
 	(*CheckChangesResponse_Result)(nil),       // 393: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Hosts)(nil),         // 394: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 395: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 396: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 397: shoal.v1.ReportRequest.EncryptingWaitsEntry
-	nil,                                       // 398: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 399: shoal.v1.ReportRequest.CanaryCountsEntry
-	nil,                                       // 400: shoal.v1.ReportRequest.MissedBackendsEntry
-	(*ReportRequest_Fault)(nil),               // 401: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil),       // 402: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 403: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 404: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 405: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 406: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 407: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 408: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 409: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 410: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*TraceResponse_Step)(nil),                // 411: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 412: shoal.v1.LocalTask.Check
-	nil,                                       // 413: shoal.v1.LocalTask.LogOptionsEntry
-	(*StatsResponse_Task)(nil),                // 414: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 415: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 416: shoal.v1.StatsResponse.Machine
-	nil,                                       // 417: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 418: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 419: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 420: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 421: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 422: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 423: shoal.v1.ChangesResponse.Change
-	nil,                                       // 424: shoal.v1.Image.LabelsEntry
-	nil,                                       // 425: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 426: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 427: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 428: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 429: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),              // 430: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 431: shoal.v1.DoctorResponse.Object
-	(*EnableMeshResponse_Outside)(nil),        // 432: shoal.v1.EnableMeshResponse.Outside
+	(*AssignmentsResponse_Dismissal)(nil),     // 394: shoal.v1.AssignmentsResponse.Dismissal
+	(*AssignmentsResponse_Hosts)(nil),         // 395: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 396: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 397: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 398: shoal.v1.ReportRequest.EncryptingWaitsEntry
+	nil,                                       // 399: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 400: shoal.v1.ReportRequest.CanaryCountsEntry
+	nil,                                       // 401: shoal.v1.ReportRequest.MissedBackendsEntry
+	(*ReportRequest_Fault)(nil),               // 402: shoal.v1.ReportRequest.Fault
+	(*CheckEndpointsRequest_Claim)(nil),       // 403: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 404: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 405: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 406: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 407: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 408: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 409: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 410: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 411: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*TraceResponse_Step)(nil),                // 412: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 413: shoal.v1.LocalTask.Check
+	nil,                                       // 414: shoal.v1.LocalTask.LogOptionsEntry
+	(*StatsResponse_Task)(nil),                // 415: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 416: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 417: shoal.v1.StatsResponse.Machine
+	nil,                                       // 418: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 419: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 420: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 421: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 422: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 423: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 424: shoal.v1.ChangesResponse.Change
+	nil,                                       // 425: shoal.v1.Image.LabelsEntry
+	nil,                                       // 426: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 427: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 428: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 429: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 430: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),              // 431: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 432: shoal.v1.DoctorResponse.Object
+	(*EnableMeshResponse_Outside)(nil),        // 433: shoal.v1.EnableMeshResponse.Outside
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	351, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
@@ -30296,391 +30381,392 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	61,  // 224: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
 	25,  // 225: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
 	217, // 226: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	394, // 227: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	395, // 227: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
 	120, // 228: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	218, // 229: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	9,   // 230: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	395, // 231: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	401, // 232: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	396, // 233: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	6,   // 234: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	397, // 235: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
-	220, // 236: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	398, // 237: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	399, // 238: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	5,   // 239: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
-	122, // 240: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	400, // 241: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
-	401, // 242: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	347, // 243: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
-	348, // 244: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
-	402, // 245: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	224, // 246: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	224, // 247: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	231, // 248: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	232, // 249: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	233, // 250: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	404, // 251: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	403, // 252: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	232, // 253: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	231, // 254: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	405, // 255: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	232, // 256: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	407, // 257: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	406, // 258: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	231, // 259: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	407, // 260: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
-	408, // 261: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	409, // 262: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	246, // 263: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	250, // 264: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	53,  // 265: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	411, // 266: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	250, // 267: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	52,  // 268: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	58,  // 269: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	256, // 270: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 271: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	58,  // 272: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	412, // 273: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	52,  // 274: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	413, // 275: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
-	140, // 276: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	414, // 277: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	415, // 278: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	416, // 279: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	419, // 280: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	420, // 281: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	421, // 282: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	422, // 283: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	273, // 284: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	52,  // 285: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	16,  // 286: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	423, // 287: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	56,  // 288: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	424, // 289: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	296, // 290: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	301, // 291: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	52,  // 292: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	301, // 293: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	296, // 294: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	425, // 295: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	426, // 296: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	320, // 297: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	231, // 298: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	427, // 299: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	428, // 300: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	320, // 301: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	429, // 302: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	60,  // 303: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	338, // 304: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	60,  // 305: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
-	60,  // 306: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	60,  // 307: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	60,  // 308: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	430, // 309: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	431, // 310: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	432, // 311: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
-	2,   // 312: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
-	368, // 313: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
-	371, // 314: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	56,  // 315: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	53,  // 316: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	46,  // 317: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	52,  // 318: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	410, // 319: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	417, // 320: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	418, // 321: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	273, // 322: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 323: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	52,  // 324: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	110, // 325: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	112, // 326: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	114, // 327: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	116, // 328: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
-	133, // 329: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	135, // 330: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	123, // 331: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	125, // 332: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	127, // 333: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	129, // 334: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	131, // 335: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	141, // 336: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	143, // 337: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	145, // 338: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	147, // 339: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	149, // 340: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	151, // 341: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	153, // 342: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	155, // 343: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	157, // 344: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	159, // 345: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	198, // 346: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	200, // 347: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	202, // 348: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	204, // 349: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	206, // 350: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	208, // 351: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	210, // 352: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	234, // 353: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	236, // 354: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	29,  // 355: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	31,  // 356: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	33,  // 357: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	35,  // 358: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	37,  // 359: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	39,  // 360: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	41,  // 361: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	213, // 362: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	170, // 363: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	172, // 364: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	174, // 365: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	139, // 366: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	137, // 367: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	63,  // 368: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	67,  // 369: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	349, // 370: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
-	186, // 371: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	188, // 372: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	190, // 373: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	194, // 374: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	7,   // 375: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	118, // 376: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
-	65,  // 377: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	192, // 378: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	294, // 379: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	82,  // 380: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	84,  // 381: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	86,  // 382: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	88,  // 383: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	90,  // 384: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	91,  // 385: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	93,  // 386: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	95,  // 387: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	101, // 388: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	97,  // 389: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	103, // 390: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	105, // 391: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	108, // 392: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	181, // 393: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	184, // 394: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	176, // 395: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	178, // 396: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	196, // 397: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	215, // 398: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	219, // 399: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	222, // 400: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	229, // 401: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	225, // 402: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	227, // 403: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	238, // 404: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	160, // 405: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	162, // 406: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	164, // 407: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	3,   // 408: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
-	166, // 409: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	69,  // 410: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	71,  // 411: shoal.v1.Control.ChangeOwnNetwork:input_type -> shoal.v1.ChangeOwnNetworkRequest
-	73,  // 412: shoal.v1.Control.ListOwnNetworks:input_type -> shoal.v1.ListOwnNetworksRequest
-	77,  // 413: shoal.v1.Control.NoteRemoteChange:input_type -> shoal.v1.NoteRemoteChangeRequest
-	297, // 414: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	299, // 415: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	302, // 416: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	304, // 417: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	306, // 418: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	307, // 419: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	309, // 420: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	311, // 421: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	313, // 422: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	315, // 423: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	317, // 424: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	318, // 425: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	259, // 426: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	261, // 427: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	321, // 428: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	323, // 429: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	325, // 430: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	327, // 431: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	329, // 432: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	331, // 433: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	267, // 434: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	268, // 435: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	274, // 436: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	276, // 437: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	271, // 438: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	292, // 439: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	278, // 440: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	280, // 441: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	282, // 442: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	284, // 443: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	286, // 444: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	288, // 445: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	290, // 446: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	252, // 447: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	254, // 448: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	139, // 449: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	257, // 450: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	263, // 451: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	265, // 452: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	247, // 453: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	248, // 454: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	244, // 455: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	240, // 456: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	242, // 457: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	345, // 458: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	336, // 459: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	339, // 460: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	341, // 461: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	343, // 462: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	345, // 463: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	334, // 464: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	333, // 465: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	111, // 466: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	113, // 467: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	115, // 468: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	117, // 469: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
-	134, // 470: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	136, // 471: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	124, // 472: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	126, // 473: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	128, // 474: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	130, // 475: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	132, // 476: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	142, // 477: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	144, // 478: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	146, // 479: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	148, // 480: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	150, // 481: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	152, // 482: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	154, // 483: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	156, // 484: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	158, // 485: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	169, // 486: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	199, // 487: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	201, // 488: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	203, // 489: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	205, // 490: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	207, // 491: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	209, // 492: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	211, // 493: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	235, // 494: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	237, // 495: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	30,  // 496: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	32,  // 497: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	34,  // 498: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	36,  // 499: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	38,  // 500: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	40,  // 501: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	42,  // 502: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	214, // 503: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	171, // 504: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	173, // 505: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	175, // 506: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	140, // 507: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	138, // 508: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	64,  // 509: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	68,  // 510: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	350, // 511: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
-	187, // 512: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	189, // 513: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	191, // 514: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	195, // 515: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	8,   // 516: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	119, // 517: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
-	66,  // 518: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	193, // 519: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	295, // 520: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	83,  // 521: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	85,  // 522: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	87,  // 523: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	89,  // 524: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	92,  // 525: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	92,  // 526: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	94,  // 527: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	96,  // 528: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	102, // 529: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	98,  // 530: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	104, // 531: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	106, // 532: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	109, // 533: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	182, // 534: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	185, // 535: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	177, // 536: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	179, // 537: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	197, // 538: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	216, // 539: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	221, // 540: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	223, // 541: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	230, // 542: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	226, // 543: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	228, // 544: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	239, // 545: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	161, // 546: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	163, // 547: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	165, // 548: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	4,   // 549: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
-	167, // 550: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	70,  // 551: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	72,  // 552: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
-	74,  // 553: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
-	78,  // 554: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
-	298, // 555: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	300, // 556: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	303, // 557: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	305, // 558: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	308, // 559: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	308, // 560: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	310, // 561: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	312, // 562: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	314, // 563: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	316, // 564: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	300, // 565: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	319, // 566: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	260, // 567: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	262, // 568: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	322, // 569: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	324, // 570: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	326, // 571: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	328, // 572: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	330, // 573: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	332, // 574: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	270, // 575: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	269, // 576: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	275, // 577: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	277, // 578: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	272, // 579: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	293, // 580: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	279, // 581: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	281, // 582: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	283, // 583: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	285, // 584: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	287, // 585: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	289, // 586: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	291, // 587: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	253, // 588: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	255, // 589: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	140, // 590: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	258, // 591: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	264, // 592: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	266, // 593: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	251, // 594: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	249, // 595: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	245, // 596: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	241, // 597: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	243, // 598: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	346, // 599: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	337, // 600: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	340, // 601: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	342, // 602: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	344, // 603: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	346, // 604: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	335, // 605: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	340, // 606: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	466, // [466:607] is the sub-list for method output_type
-	325, // [325:466] is the sub-list for method input_type
-	325, // [325:325] is the sub-list for extension type_name
-	325, // [325:325] is the sub-list for extension extendee
-	0,   // [0:325] is the sub-list for field type_name
+	394, // 229: shoal.v1.AssignmentsResponse.dismissed:type_name -> shoal.v1.AssignmentsResponse.Dismissal
+	218, // 230: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	9,   // 231: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	396, // 232: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	402, // 233: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	397, // 234: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	6,   // 235: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	398, // 236: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
+	220, // 237: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	399, // 238: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	400, // 239: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	5,   // 240: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
+	122, // 241: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	401, // 242: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
+	402, // 243: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	347, // 244: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
+	348, // 245: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
+	403, // 246: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	224, // 247: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	224, // 248: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	231, // 249: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	232, // 250: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	233, // 251: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	405, // 252: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	404, // 253: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	232, // 254: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	231, // 255: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	406, // 256: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	232, // 257: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	408, // 258: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	407, // 259: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	231, // 260: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	408, // 261: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
+	409, // 262: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	410, // 263: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	246, // 264: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	250, // 265: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	53,  // 266: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	412, // 267: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	250, // 268: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	52,  // 269: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	58,  // 270: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	256, // 271: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 272: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	58,  // 273: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	413, // 274: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	52,  // 275: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	414, // 276: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
+	140, // 277: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	415, // 278: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	416, // 279: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	417, // 280: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	420, // 281: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	421, // 282: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	422, // 283: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	423, // 284: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	273, // 285: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	52,  // 286: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	16,  // 287: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	424, // 288: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	56,  // 289: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	425, // 290: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	296, // 291: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	301, // 292: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	52,  // 293: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	301, // 294: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	296, // 295: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	426, // 296: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	427, // 297: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	320, // 298: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	231, // 299: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	428, // 300: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	429, // 301: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	320, // 302: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	430, // 303: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	60,  // 304: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	338, // 305: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	60,  // 306: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	60,  // 307: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	60,  // 308: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	60,  // 309: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	431, // 310: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	432, // 311: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	433, // 312: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
+	2,   // 313: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
+	368, // 314: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
+	371, // 315: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	56,  // 316: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	53,  // 317: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	46,  // 318: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	52,  // 319: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	411, // 320: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	418, // 321: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	419, // 322: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	273, // 323: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 324: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	52,  // 325: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	110, // 326: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	112, // 327: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	114, // 328: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	116, // 329: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
+	133, // 330: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	135, // 331: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	123, // 332: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	125, // 333: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	127, // 334: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	129, // 335: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	131, // 336: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	141, // 337: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	143, // 338: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	145, // 339: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	147, // 340: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	149, // 341: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	151, // 342: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	153, // 343: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	155, // 344: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	157, // 345: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	159, // 346: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	198, // 347: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	200, // 348: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	202, // 349: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	204, // 350: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	206, // 351: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	208, // 352: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	210, // 353: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	234, // 354: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	236, // 355: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	29,  // 356: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	31,  // 357: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	33,  // 358: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	35,  // 359: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	37,  // 360: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	39,  // 361: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	41,  // 362: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	213, // 363: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	170, // 364: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	172, // 365: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	174, // 366: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	139, // 367: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	137, // 368: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	63,  // 369: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	67,  // 370: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	349, // 371: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
+	186, // 372: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	188, // 373: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	190, // 374: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	194, // 375: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	7,   // 376: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	118, // 377: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
+	65,  // 378: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	192, // 379: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	294, // 380: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	82,  // 381: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	84,  // 382: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	86,  // 383: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	88,  // 384: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	90,  // 385: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	91,  // 386: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	93,  // 387: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	95,  // 388: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	101, // 389: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	97,  // 390: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	103, // 391: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	105, // 392: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	108, // 393: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	181, // 394: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	184, // 395: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	176, // 396: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	178, // 397: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	196, // 398: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	215, // 399: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	219, // 400: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	222, // 401: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	229, // 402: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	225, // 403: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	227, // 404: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	238, // 405: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	160, // 406: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	162, // 407: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	164, // 408: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	3,   // 409: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
+	166, // 410: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	69,  // 411: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	71,  // 412: shoal.v1.Control.ChangeOwnNetwork:input_type -> shoal.v1.ChangeOwnNetworkRequest
+	73,  // 413: shoal.v1.Control.ListOwnNetworks:input_type -> shoal.v1.ListOwnNetworksRequest
+	77,  // 414: shoal.v1.Control.NoteRemoteChange:input_type -> shoal.v1.NoteRemoteChangeRequest
+	297, // 415: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	299, // 416: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	302, // 417: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	304, // 418: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	306, // 419: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	307, // 420: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	309, // 421: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	311, // 422: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	313, // 423: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	315, // 424: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	317, // 425: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	318, // 426: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	259, // 427: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	261, // 428: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	321, // 429: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	323, // 430: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	325, // 431: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	327, // 432: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	329, // 433: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	331, // 434: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	267, // 435: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	268, // 436: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	274, // 437: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	276, // 438: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	271, // 439: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	292, // 440: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	278, // 441: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	280, // 442: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	282, // 443: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	284, // 444: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	286, // 445: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	288, // 446: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	290, // 447: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	252, // 448: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	254, // 449: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	139, // 450: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	257, // 451: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	263, // 452: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	265, // 453: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	247, // 454: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	248, // 455: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	244, // 456: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	240, // 457: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	242, // 458: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	345, // 459: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	336, // 460: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	339, // 461: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	341, // 462: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	343, // 463: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	345, // 464: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	334, // 465: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	333, // 466: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	111, // 467: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	113, // 468: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	115, // 469: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	117, // 470: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
+	134, // 471: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	136, // 472: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	124, // 473: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	126, // 474: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	128, // 475: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	130, // 476: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	132, // 477: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	142, // 478: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	144, // 479: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	146, // 480: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	148, // 481: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	150, // 482: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	152, // 483: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	154, // 484: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	156, // 485: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	158, // 486: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	169, // 487: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	199, // 488: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	201, // 489: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	203, // 490: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	205, // 491: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	207, // 492: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	209, // 493: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	211, // 494: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	235, // 495: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	237, // 496: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	30,  // 497: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	32,  // 498: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	34,  // 499: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	36,  // 500: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	38,  // 501: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	40,  // 502: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	42,  // 503: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	214, // 504: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	171, // 505: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	173, // 506: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	175, // 507: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	140, // 508: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	138, // 509: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	64,  // 510: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	68,  // 511: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	350, // 512: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
+	187, // 513: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	189, // 514: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	191, // 515: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	195, // 516: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	8,   // 517: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	119, // 518: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
+	66,  // 519: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	193, // 520: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	295, // 521: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	83,  // 522: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	85,  // 523: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	87,  // 524: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	89,  // 525: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	92,  // 526: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	92,  // 527: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	94,  // 528: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	96,  // 529: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	102, // 530: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	98,  // 531: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	104, // 532: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	106, // 533: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	109, // 534: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	182, // 535: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	185, // 536: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	177, // 537: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	179, // 538: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	197, // 539: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	216, // 540: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	221, // 541: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	223, // 542: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	230, // 543: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	226, // 544: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	228, // 545: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	239, // 546: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	161, // 547: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	163, // 548: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	165, // 549: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	4,   // 550: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
+	167, // 551: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	70,  // 552: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	72,  // 553: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
+	74,  // 554: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
+	78,  // 555: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
+	298, // 556: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	300, // 557: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	303, // 558: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	305, // 559: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	308, // 560: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	308, // 561: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	310, // 562: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	312, // 563: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	314, // 564: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	316, // 565: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	300, // 566: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	319, // 567: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	260, // 568: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	262, // 569: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	322, // 570: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	324, // 571: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	326, // 572: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	328, // 573: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	330, // 574: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	332, // 575: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	270, // 576: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	269, // 577: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	275, // 578: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	277, // 579: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	272, // 580: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	293, // 581: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	279, // 582: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	281, // 583: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	283, // 584: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	285, // 585: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	287, // 586: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	289, // 587: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	291, // 588: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	253, // 589: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	255, // 590: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	140, // 591: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	258, // 592: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	264, // 593: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	266, // 594: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	251, // 595: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	249, // 596: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	245, // 597: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	241, // 598: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	243, // 599: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	346, // 600: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	337, // 601: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	340, // 602: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	342, // 603: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	344, // 604: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	346, // 605: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	335, // 606: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	340, // 607: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	467, // [467:608] is the sub-list for method output_type
+	326, // [326:467] is the sub-list for method input_type
+	326, // [326:326] is the sub-list for extension type_name
+	326, // [326:326] is the sub-list for extension extendee
+	0,   // [0:326] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -30747,14 +30833,14 @@ func file_shoal_v1_shoal_proto_init() {
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[413].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[414].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   432,
+			NumMessages:   433,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -194,6 +194,9 @@ func assignment(a state.Delta) *shoalv1.AssignmentsResponse {
 	for _, n := range a.Nodes {
 		out.Nodes = append(out.Nodes, api.Node(n))
 	}
+	for _, d := range a.Dismissed {
+		out.Dismissed = append(out.Dismissed, &shoalv1.AssignmentsResponse_Dismissal{Task: d.Task, Network: d.Network})
+	}
 	out.Trust, out.Level = trust.Info(a.Trust), int32(a.Level)
 	return out
 }

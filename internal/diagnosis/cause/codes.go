@@ -18,6 +18,7 @@ const (
 	NeverStarted  = "never-started"
 	Progress      = "progress"       // Detail: a step of its life, in Shoal's own words
 	NodeDown      = "node-down"      // Node
+	NodeRestarted = "node-restarted" // Detail: the program ended with its machine
 	NoNode        = "no-node"        // Detail, Choices
 	WaitsForData  = "waits-for-data" // Detail, Choices
 	WaitsForMove  = "waits-for-move" // Volume, Node

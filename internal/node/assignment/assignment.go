@@ -66,6 +66,14 @@ func (a *Assignment) Patience(usual time.Duration) time.Duration {
 	return usual
 }
 
+// ClusterLevel returns the cluster's feature level, or 0 if it is unknown.
+func (a *Assignment) ClusterLevel() int {
+	if a == nil {
+		return 0
+	}
+	return a.Level
+}
+
 // Levels returns the cluster's feature level, and the managers that keep it below the level of this build.
 func (a *Assignment) Levels() (level int, waiting []string) {
 	if a == nil {

@@ -57,6 +57,9 @@ func Decode(msg *shoalv1.AssignmentsResponse, before *Assignment) (*Assignment, 
 		}
 		a.Nodes = append(a.Nodes, v)
 	}
+	for _, d := range msg.GetDismissed() {
+		a.Dismissed = append(a.Dismissed, spec.Dismissal{Task: d.GetTask(), Network: d.GetNetwork()})
+	}
 	a.Trust = ToTrust(msg.Trust)
 	if msg.Since == 0 {
 		a.Told(nil)
@@ -70,6 +73,7 @@ func Decode(msg *shoalv1.AssignmentsResponse, before *Assignment) (*Assignment, 
 		a.Tasks = state.Merge(before.Tasks, a.Tasks, gone, func(t spec.Task) string { return t.ID })
 		a.Catalog = before.AllServices().Edit(services, msg.Gone)
 		a.Nodes = state.Merge(before.Nodes, a.Nodes, gone, func(n spec.Node) string { return n.ID })
+		a.Dismissed = state.Merge(before.Dismissed, a.Dismissed, gone, spec.Dismissal.Key)
 	}
 	if a.Large {
 		a.Hosts = map[string][]string{}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/leader"
 )
 
@@ -12,11 +13,18 @@ import (
 const maxLeases = 10_000
 
 // RenewLeases lets the single writers of a node start, or run on.
-func (s *Volumes) RenewLeases(_ context.Context, r *shoalv1.RenewLeasesRequest) (*shoalv1.RenewLeasesResponse, error) {
+func (s *Volumes) RenewLeases(ctx context.Context, r *shoalv1.RenewLeasesRequest) (*shoalv1.RenewLeasesResponse, error) {
 	if len(r.GetRunning())+len(r.GetStarting()) > maxLeases {
 		return nil, leader.Invalid(fmt.Errorf("a node may ask for %d leases at once", maxLeases))
 	}
-	granted, over, err := s.leases.Renew(r.GetNode(), r.GetRunning(), r.GetStarting())
+	holder := leader.Cut(r.GetHolder(), leader.MaxWord)
+	if s.h.Level() < levels.Inferred {
+		holder = ""
+	}
+	if err := s.leases.Hold(ctx, r.GetNode(), holder, r.GetStarting()); err != nil {
+		return nil, err
+	}
+	granted, over, err := s.leases.Renew(r.GetNode(), holder, r.GetRunning(), r.GetStarting())
 	if err != nil {
 		return nil, leader.NotLeader()
 	}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/testkit/app"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
@@ -58,6 +59,7 @@ func (p *programs) powerOff() error {
 	ctx := context.Background()
 	all, err := p.List(ctx)
 	for _, s := range all {
+		p.change(s.ID, func(t *task) { t.status.Inferred = t.status.Inferred || t.status.State != runtime.Exited })
 		err = errors.Join(err, p.Halt(ctx, s.ID, "SIGKILL", 0), p.Runtime.Remove(ctx, s.ID))
 	}
 	return err
@@ -202,7 +204,7 @@ func (p *programs) Stop(ctx context.Context, id, signal string, grace time.Durat
 func (p *programs) Halt(ctx context.Context, id, signal string, grace time.Duration) error {
 	p.change(id, func(t *task) {
 		if t.status.State == runtime.Running {
-			t.status.Err = "the machine was restarted"
+			t.status.Err, t.status.Cause = "the machine was restarted", cause.New(cause.NodeRestarted)
 		}
 	})
 	return p.Stop(ctx, id, signal, grace)

@@ -103,9 +103,27 @@ func (k *Keeper) runOut() (over []string) {
 	return over
 }
 
+// Hold stores an agent's process as the holder of the leases of tasks that are about to start, where they have none.
+func (k *Keeper) Hold(ctx context.Context, node, holder string, starting []string) error {
+	for _, task := range starting {
+		free := false
+		k.cfg.Read(func(s *state.State) {
+			free = s.Leases().Verdict(task, node, true) == state.LeaseGranted && s.Leases().Holder(task) == ""
+		})
+		if !free || holder == "" {
+			continue
+		}
+		if _, err := k.cfg.Propose(ctx, state.Command{HoldLease: &state.HoldLease{Task: task, Holder: holder}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Renew answers a node that asks for the leases of tasks that run, and of tasks that are about to start. It returns
-// those that are granted, and those that are over for good. The others may not start yet.
-func (k *Keeper) Renew(node string, running, starting []string) (granted, over []string, err error) {
+// those that are granted, and those that are over for good. The others may not start yet. A task that has another
+// holder is over for this one. holder is empty for an older agent.
+func (k *Keeper) Renew(node, holder string, running, starting []string) (granted, over []string, err error) {
 	k.mu.Lock()
 	if k.renewed == nil {
 		k.mu.Unlock()
@@ -115,10 +133,11 @@ func (k *Keeper) Renew(node string, running, starting []string) (granted, over [
 	k.cfg.Read(func(s *state.State) {
 		judge := func(tasks []string, starting bool) {
 			for _, task := range tasks {
+				held := s.Leases().Holder(task)
 				switch verdict := s.Leases().Verdict(task, node, starting); {
-				case verdict == state.LeaseOver || k.ending[task]:
+				case verdict == state.LeaseOver || k.ending[task] || starting && held != "" && held != holder:
 					over = append(over, task)
-				case verdict == state.LeaseGranted:
+				case verdict == state.LeaseGranted && (!starting || held == holder):
 					granted, k.renewed[task] = append(granted, task), now
 				}
 			}

@@ -3,6 +3,7 @@ package writers
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"log/slog"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/node/wake"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -38,17 +40,19 @@ type Config struct {
 	Runtime  runtime.Leaser // nil: the node can't run single writers
 	// Running returns the leases of the single writers that run or are being started, by task.
 	Running func() map[string]spec.Lease
+	Level   func() int // returns the cluster's feature level
 	Log     *slog.Logger
 }
 
 // Renewer gets leases from the leader, and passes them on to the tasks' shims.
 type Renewer struct {
-	cfg  Config
-	wake chan struct{} // size 1
+	cfg    Config
+	wake   chan struct{} // size 1
+	holder string        // tells this process from that of a machine with a copy of the node's disk
 }
 
 // New returns a Renewer.
-func New(cfg Config) *Renewer { return &Renewer{cfg, make(chan struct{}, 1)} }
+func New(cfg Config) *Renewer { return &Renewer{cfg, make(chan struct{}, 1), rand.Text()} }
 
 // Wake says that Config.Running has a new task.
 func (r *Renewer) Wake() { wake.Up(r.wake) }
@@ -63,7 +67,11 @@ func (r *Renewer) Acquire(ctx context.Context, task string, l spec.Lease) error 
 	if r.cfg.Runtime == nil {
 		return errors.New("this node's runtime can't end a task when its lease runs out")
 	}
-	resp, from, err := r.ask(ctx, l, &shoalv1.RenewLeasesRequest{Starting: []string{task}})
+	req := &shoalv1.RenewLeasesRequest{Starting: []string{task}}
+	if r.cfg.Level != nil && r.cfg.Level() >= levels.Inferred { // older leaders refuse the field
+		req.Holder = r.holder
+	}
+	resp, from, err := r.ask(ctx, l, req)
 	switch {
 	case err != nil:
 		return err
