@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/control/internal/liveness"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/diskwatch"
 	"github.com/shoalnet/shoal/internal/feature/backends"
 	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
@@ -55,6 +56,8 @@ func (t *Tuning) defaults() {
 type ManagerConfig struct {
 	Node    spec.Node // this one: ID, name, address, control port
 	DataDir string    // raft's files are in RaftDir(DataDir)
+	// Disk watches the disk of DataDir. nil: the manager notices only those faults that its own writes meet.
+	Disk *diskwatch.Watch
 	// Fresh: this node never was a voter, so that a new store is no lost one. It has
 	// a new ID, and the directory none of an earlier life.
 	Fresh bool

@@ -149,6 +149,9 @@ func batch(es []*raft.Log) []*raft.Log {
 // AppendEntries implements raft.Transport. The library goes on after the last entry
 // that args has when this returns, so it sends the rest in further requests.
 func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if err := t.guard.MayLead(args.Term); err != nil {
+		return err
+	}
 	heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0
 	var last uint64
 	if !heartbeat {

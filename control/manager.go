@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/base/diskwatch"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	usersleader "github.com/shoalnet/shoal/internal/feature/users/onleader"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -57,6 +57,9 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	if cfg.HostRoutes == nil {
 		cfg.HostRoutes = func() []netip.Prefix { return nil }
 	}
+	if cfg.Disk == nil {
+		cfg.Disk = diskwatch.New(cfg.DataDir, "")
+	}
 	m := &Manager{cfg: cfg, log: cfg.Log, fsm: newFSM(cfg.Log)}
 	m.host = &leader.Host{Store: replica{m}, Reports: leader.NewReports(m.fsm.read, cfg.Liveness, cfg.Tuning.FirstReports),
 		Created: m.fsm.created, Log: cfg.Log}
@@ -80,6 +83,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m.trans = newTransport(cfg.RaftListener.Borrow(), cfg.Peer, m.address(), logger, m.admit, once(func() uint64 { return m.raft.CurrentTerm() }),
 		once(func() uint64 { return m.raft.LastIndex() }), func() { leader.Wake(wakeVoters) }, ready)
 	m.trans.dialer.moved = cfg.Moved
+	m.trans.guard = newGuard(cfg, m.trans, func() *raft.Raft { return m.raft })
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(cfg.Node.ID)
 	m.trans.timers = newTimers(cfg, rc, m.fsm, m.trans)
@@ -187,6 +191,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	var wg, timers sync.WaitGroup
 	timers.Go(func() { m.trans.timers.Run(ctx, m.raft) })
+	timers.Go(func() { m.trans.guard.Run(ctx) })
 	defer timers.Wait()
 	defer end()
 	lead := func() context.CancelFunc {
@@ -253,6 +258,8 @@ func (m *Manager) lead(ctx context.Context) {
 		m.log.Debug("waiting to replay the log", "error", err)
 		sleep.For(ctx, leaderRetry) // a barrier fails at once while leadership is being transferred
 	}
+	ctx, end := m.trans.guard.Office(ctx, term)
+	defer end()
 	if ctx.Err() != nil {
 		return
 	}
@@ -284,7 +291,7 @@ func (m *Manager) lead(ctx context.Context) {
 
 // Leader is the leader's node ID and control address; empty while unknown.
 func (m *Manager) Leader() (id, addr string) {
-	a, i := m.raft.LeaderWithID()
+	a, i := m.trans.guard.Leader()
 	return string(i), string(a)
 }
 
@@ -298,7 +305,7 @@ func (m *Manager) IsLeader() bool {
 func (m *Manager) term() (context.Context, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.leadership, m.leadership != nil
+	return m.leadership, m.leadership != nil && m.leadership.Err() == nil
 }
 
 // Term is term once a majority has confirmed it, for a stream that ends with it.
@@ -311,20 +318,6 @@ func (m *Manager) sureTerm() (context.Context, error) {
 		return nil, leader.NotLeader()
 	}
 	return term, nil
-}
-
-// settle waits until raft has decided, for a time.
-func settle(ctx context.Context, f raft.Future, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	decided := make(chan error, 1)
-	go func() { decided <- f.Error() }() // raft answers when it is applied, when the leader falls, or when it ends
-	select {
-	case err := <-decided:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // Propose puts a command through raft and returns what the state made of it.
@@ -350,18 +343,13 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	if err != nil {
 		return state.Result{}, leader.Error(err)
 	}
-	timeout := proposeTimeout
-	if d, ok := ctx.Deadline(); ok {
-		timeout = min(timeout, time.Until(d))
-	}
-	f := m.raft.Apply(b, max(timeout, time.Millisecond))
-	switch err := settle(ctx, f, commitTimeout); {
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return state.Result{}, leader.NotLeader()
-	case errors.Is(err, raft.ErrEnqueueTimeout):
-		return state.Result{}, connect.NewError(connect.CodeUnavailable, fmt.Errorf("the managers are overloaded, and nothing was changed: try again in a moment: %w", err))
-	case err != nil:
-		return state.Result{}, leader.LeftOpen(err)
+	var f raft.ApplyFuture
+	err = submit(ctx, m.trans.guard, func(timeout time.Duration) raft.Future {
+		f = m.raft.Apply(b, timeout)
+		return f
+	})
+	if err != nil {
+		return state.Result{}, err
 	}
 	r, ok := f.Response().(state.Result)
 	if !ok {
@@ -401,7 +389,7 @@ func (m *Manager) confirm(term uint64) bool {
 	at := time.Now()
 	for pause := time.Duration(0); ; pause = min(2*pause+time.Millisecond/2, m.cfg.Tuning.Heartbeat/10) {
 		time.Sleep(pause)
-		if m.raft.VerifyLeader().Error() != nil || m.raft.CurrentTerm() != term {
+		if !m.trans.guard.Verify(term) {
 			return false
 		}
 		if m.trans.followers.majoritySince(m.raft.GetConfiguration().Configuration().Servers, m.cfg.Node.ID, term, at) {

@@ -76,6 +76,7 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 	m.levels = add(m, &levelKeeper{h: h, wake: wakeVoters})
 	m.voting = add(m, &voting{
 		h: h, self: cfg.Node, raft: m.raft, followers: &m.trans.followers, levels: m.levels, confirm: m.confirm, wake: wakeVoters,
+		guard: m.trans.guard,
 	})
 	s.voting = m.voting
 	add(m, &herald{host: h, peer: cfg.Peer, self: cfg.Node.ID, addr: string(m.address()), largeAbove: tuning.LargeAbove})

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
+	"github.com/shoalnet/shoal/internal/base/diskwatch"
 	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -134,7 +135,8 @@ type store struct {
 	*raftboltdb.BoltStore
 	id     string
 	snaps  *raft.FileSnapshotStore
-	seal   cipher.AEAD // nil: entries are as they are; see lock.go
+	seal   cipher.AEAD      // nil: entries are as they are; see lock.go
+	disk   *diskwatch.Watch // times the writes; it may be nil
 	closed chan struct{}
 	once   sync.Once
 	err    atomic.Pointer[error] // why the last write failed; nil: it did not
@@ -182,7 +184,7 @@ func openStore(cfg ManagerConfig) (*store, error) {
 		}
 		return nil, lost("it can't be read: %v", err)
 	}
-	s := &store{BoltStore: db, closed: make(chan struct{})}
+	s := &store{BoltStore: db, disk: cfg.Disk, closed: make(chan struct{})}
 	if len(cfg.Seal) > 0 {
 		if s.seal, err = gcm(cfg.Seal, "store"); err != nil {
 			db.Close()
@@ -384,7 +386,7 @@ func (s *store) note(err error) error {
 }
 
 // StoreLog implements raft.LogStore.
-func (s *store) StoreLog(l *raft.Log) error { return s.note(s.BoltStore.StoreLog(s.sealLog(l))) }
+func (s *store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
 // StoreLogs implements raft.LogStore.
 func (s *store) StoreLogs(ls []*raft.Log) error {
@@ -394,11 +396,13 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 			ls[i] = s.sealLog(l)
 		}
 	}
-	return s.note(s.BoltStore.StoreLogs(ls))
+	return s.disk.Do(func() error { return s.note(s.BoltStore.StoreLogs(ls)) })
 }
 
 // Set implements raft.StableStore.
-func (s *store) Set(k, v []byte) error { return s.note(s.BoltStore.Set(k, v)) }
+func (s *store) Set(k, v []byte) error {
+	return s.disk.Do(func() error { return s.note(s.BoltStore.Set(k, v)) })
+}
 
 // termRetry is the wait between tries to keep a term.
 const termRetry = 200 * time.Millisecond
@@ -407,6 +411,10 @@ const termRetry = 200 * time.Millisecond
 // it waits here until the disk takes it. Meanwhile this manager neither votes nor
 // confirms, which is all that a full disk may cost.
 func (s *store) SetUint64(k []byte, v uint64) error {
+	return s.disk.Do(func() error { return s.setUint64(k, v) })
+}
+
+func (s *store) setUint64(k []byte, v uint64) error {
 	for {
 		err := s.note(s.BoltStore.SetUint64(k, v))
 		if err == nil || string(k) != string(keyTerm) {

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalnet/shoal/control/internal/diskguard"
 	"github.com/shoalnet/shoal/control/internal/rafttimers"
 	"github.com/shoalnet/shoal/peer"
 )
@@ -34,6 +35,7 @@ type transport struct {
 	followers              followers
 	dialer                 *dialLayer
 	timers                 *rafttimers.Keeper
+	guard                  *diskguard.Guard
 
 	consume chan raft.RPC
 	done    chan struct{}
@@ -222,8 +224,12 @@ func (in *inbound) check(cmd any) error {
 func (in *inbound) refuse(rpc raft.RPC, err error) {
 	in.t.log.Warn("rejected a Raft call", "from", in.caller.ID, "reason", err)
 	rpc.Respond(nil, err)
+	in.skip(rpc)
+}
+
+// skip ends the snapshot that comes with a refused call. It need not be read for that.
+func (in *inbound) skip(rpc raft.RPC) {
 	if rpc.Reader != nil {
-		// Its snapshot need not be read for that.
 		go in.close()
 	}
 }
@@ -231,6 +237,9 @@ func (in *inbound) refuse(rpc raft.RPC, err error) {
 func (in *inbound) heartbeat(rpc raft.RPC) {
 	if err := in.check(rpc.Command); err != nil {
 		in.refuse(rpc, err)
+		return
+	}
+	if in.t.guard.Screen(rpc) {
 		return
 	}
 	in.t.mu.Lock()
@@ -257,11 +266,17 @@ func (in *inbound) pass() {
 				in.refuse(rpc, err)
 				continue
 			}
+			if in.t.guard.Screen(rpc) {
+				in.skip(rpc)
+				continue
+			}
 			if rpc.Reader != nil {
 				rpc.Reader = &steady{rpc.Reader, in.close}
 			}
 			select {
 			case in.t.consume <- rpc:
+			case <-in.t.guard.Stalled():
+				in.refuse(rpc, diskguard.ErrStalls)
 			case <-in.done:
 				return
 			}
@@ -352,7 +367,10 @@ func (t *transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *r
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.answered(resp, t.NetworkTransport.RequestPreVote(id, named(id, to), args, resp))
+	if err := t.guard.MayStand(); err != nil {
+		return err
+	}
+	return guardSender{t}.RequestPreVote(id, to, args, resp)
 }
 
 // TimeoutNow implements raft.Transport.

@@ -6,12 +6,16 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/diskwatch"
 )
 
-// DiskErr is why the managers' log could not be written last; nil when it could.
+// DiskErr is why the managers' log could not be written last, or can't be now; nil when it can.
 func (m *Manager) DiskErr() error {
 	if p := m.store.err.Load(); p != nil {
 		return *p
+	}
+	if fault := m.cfg.Disk.Fault(); fault.State > diskwatch.Full {
+		return fault.Err()
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/internal/diskguard"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
@@ -26,6 +27,7 @@ type voting struct {
 	raft      *raft.Raft
 	followers *followers
 	levels    *levelKeeper
+	guard     *diskguard.Guard
 	confirm   func(term uint64) bool
 	wake      chan struct{} // size 1
 
@@ -131,7 +133,7 @@ func (v *voting) fixVoters() error {
 		// Its own removal, too: raft steps down once that is committed.
 		if !slices.ContainsFunc(nodes, func(n spec.Node) bool { return n.ID == string(s.ID) }) {
 			v.h.Log.Info("removing a Raft voter", "id", s.ID)
-			errs = append(errs, v.raft.RemoveServer(s.ID, 0, proposeTimeout).Error())
+			errs = append(errs, v.remove(string(s.ID)))
 		}
 	}
 	return errors.Join(errs...)
@@ -212,21 +214,29 @@ func (v *voting) managing(id string, ready bool) {
 // Retire implements nodes.Voters.
 func (v *voting) Retire(n spec.Node) error {
 	if n.ID == v.self.ID {
-		if err := v.raft.LeadershipTransfer().Error(); err != nil {
+		if err := v.guard.Await(context.Background(), v.raft.LeadershipTransfer()); err != nil {
 			return connect.NewError(connect.CodeUnavailable, fmt.Errorf("node %s is the leader, and no other manager can take over now: %w", n.Name, err))
 		}
 		return leader.NotLeader()
 	}
 	v.managing(n.ID, false) // not to be added again meanwhile
-	if err := v.raft.RemoveServer(raft.ServerID(n.ID), 0, proposeTimeout).Error(); err != nil {
+	if err := v.remove(n.ID); err != nil {
 		return connect.NewError(connect.CodeUnavailable, fmt.Errorf("remove node %s from the managers: %w", n.Name, err))
 	}
 	return nil
 }
 
+// remove takes a node out of Raft's configuration.
+func (v *voting) remove(id string) error {
+	if err := v.guard.Refusal(); err != nil {
+		return err
+	}
+	return v.guard.Await(context.Background(), v.raft.RemoveServer(raft.ServerID(id), 0, proposeTimeout))
+}
+
 // Remove implements nodes.Voters.
 func (v *voting) Remove(n spec.Node) {
-	if err := v.raft.RemoveServer(raft.ServerID(n.ID), 0, proposeTimeout).Error(); err != nil {
+	if err := v.remove(n.ID); err != nil {
 		v.h.Log.Warn("can't remove a Raft voter; retrying", "node", n.Name, "error", err)
 	}
 }
@@ -274,7 +284,7 @@ func (v *voting) readmit(id string) (Admission, error) {
 	}
 	if slices.ContainsFunc(f.Configuration().Servers, func(s raft.Server) bool { return string(s.ID) == id }) {
 		v.h.Log.Warn("a manager lost its Raft log; removing it to add it again", "id", id)
-		if err := v.raft.RemoveServer(raft.ServerID(id), 0, proposeTimeout).Error(); err != nil {
+		if err := v.remove(id); err != nil {
 			return Admission{}, fmt.Errorf("remove the manager from Raft: %w", err)
 		}
 	}
