@@ -193,6 +193,7 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Header.Set(leader.RequestHeader, spec.NewID())
 	}
 	start := time.Now()
+	var named time.Time  // when the last try has failed at a manager that was named as the leader
 	var last, open error // open: why nobody knows whether an earlier try was carried out
 	var silent []string
 	for {
@@ -230,11 +231,12 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				r.Header.Set(peer.RepeatedHeader, "1")
 			}
 			f.forget(addr)
+			named = time.Now()
 		}
 		if r.Context().Err() != nil {
 			return
 		}
-		if time.Since(start) > f.cfg.Wait {
+		if waitedEnough(f.cfg.Wait, time.Since(start), time.Since(named)) {
 			break
 		}
 		sleep.For(r.Context(), f.patience(leaderRetry))
@@ -264,6 +266,12 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	none := connect.NewError(connect.CodeUnavailable, msg)
 	none.Meta().Set(peer.NoLeaderHeader, "1")
 	_ = connect.NewErrorWriter().Write(w, r, none)
+}
+
+// waitedEnough reports whether a call gives up on a leader. While the managers still name one that hangs, and during the
+// election that follows, the call waits up to twice its usual time. That outlasts their patience with a slow leader.
+func waitedEnough(usual, waited, sinceNamed time.Duration) bool {
+	return waited > 2*usual || waited > usual && sinceNamed > usual/2
 }
 
 // worker tells whether this node's certificate is a worker's.
