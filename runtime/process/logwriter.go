@@ -28,6 +28,7 @@ type logWriter struct {
 
 	none   bool            // no line is kept
 	sender *logsend.Sender // also gets each line
+	spool  spool           // has the lines until they are written
 
 	mu   sync.Mutex
 	f    *os.File // nil: it can't be opened now
@@ -47,6 +48,7 @@ const logRetry = time.Second
 func newLogWriter(path string, c spec.LogConfig, tell func(error)) (*logWriter, error) {
 	l := &logWriter{path: path, tell: tell}
 	l.most, l.keep = c.Limits()
+	l.spool.store, l.spool.tell = l.store, tell
 	return l, l.open()
 }
 
@@ -75,20 +77,11 @@ func (l *logWriter) write(stderr bool, line []byte, flush bool) {
 		return
 	}
 	l.sender.Add(stderr, line)
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	kind := byte('o')
 	if stderr {
 		kind = 'e'
 	}
-	if at := l.size + int64(len(l.buf)); at > 0 && at+int64(len(line)) > l.most {
-		l.rotate()
-	}
-	l.buf = appendLine(l.buf, kind, line)
-	l.lines++
-	if flush || len(l.buf) >= maxPending {
-		l.put()
-	}
+	l.spool.add(kind, line, flush)
 }
 
 // put writes what waits. l.mu is held.
@@ -193,8 +186,5 @@ func (l *logWriter) rotate() {
 	}
 }
 
-func (l *logWriter) flush() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.put()
-}
+// flush returns when the disk has all lines, or stalls.
+func (l *logWriter) flush() { l.spool.flush() }

@@ -39,6 +39,7 @@ func TestOutputOutlivesAFullDisk(t *testing.T) {
 	want := 0
 	for round := range 3 {
 		l.write(false, fmt.Appendf(nil, "before %d", round), true)
+		l.flush()
 		for n := 128 << 10; n > 0; n /= 2 { // to the last page
 			f, err := os.OpenFile(fill, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 			if err != nil {
@@ -74,6 +75,7 @@ func TestOutputOutlivesAFullDisk(t *testing.T) {
 		}
 		want++
 	}
+	l.flush()
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -134,6 +136,7 @@ func TestLogFiles(t *testing.T) {
 		}
 		for i := range lines {
 			l.write(false, fmt.Appendf(nil, "line %d %s", i, strings.Repeat("x", 990)), true)
+			l.flush()
 			next = read(along, next)
 		}
 		if next != lines {
