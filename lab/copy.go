@@ -129,6 +129,28 @@ func (l *Lab) RemoveCopy(ctx context.Context, name string) error {
 	})
 }
 
+// KeepCopy cuts the power of a copy and of its original. The original then boots with the copy's disk, and the copy is deleted.
+func (l *Lab) KeepCopy(ctx context.Context, name string) error {
+	c, err := l.find(name)
+	if err != nil {
+		return err
+	}
+	n, err := l.find(c.CopyOf)
+	if err != nil {
+		return fmt.Errorf("%s is not a copy", name)
+	}
+	if err := l.PowerCut(ctx, n.Name, c.Name); err != nil {
+		return err
+	}
+	if err := errors.Join(unmountBelow(n.Dir), os.RemoveAll(n.DataDir()), copyData(ctx, c, n), l.mountDisk(ctx, n)); err != nil {
+		return fmt.Errorf("%s: take the disk of %s: %w", n.Name, name, err)
+	}
+	if err := l.RemoveCopy(ctx, name); err != nil {
+		return err
+	}
+	return l.Start(ctx, n.Name)
+}
+
 // takeCopies updates the list of copies from the stored one. Callers hold pointers to the copies, so these stay.
 func (l *Lab) takeCopies(stored []*Node) {
 	for i, s := range stored {

@@ -125,6 +125,13 @@ func TestCopy(t *testing.T) {
 			must(t, l.RemoveCopy(t.Context(), c.Name))
 		}
 	}
+	must(t, os.WriteFile(filepath.Join(l.Copies[0].DataDir(), "file"), []byte("newer"), 0o600))
+	must(t, l.KeepCopy(t.Context(), "node2c"))
+	if b, err := os.ReadFile(filepath.Join(original.DataDir(), "file")); string(b) != "newer" || !original.Running() {
+		t.Errorf("with the copy's disk, the file has %q, or no agent runs: %v", b, err)
+	}
+	_, err := l.BootCopy(t.Context(), "node2", netip.Addr{})
+	must(t, err)
 	stored, err := Open(l.Name)
 	must(t, err)
 	must(t, stored.Down(t.Context()))

@@ -19,6 +19,9 @@
 // During each round, clients at all nodes give concurrent commands, whose history must be
 // linearizable (shared.go).
 //
+// Long runs also have half-dead machines (halfdead.go), and rounds of deploys (deploys.go). In these, commands overlap
+// (episode.go), and an observer that doesn't ask Shoal checks what each has said (sight.go, writers.go).
+//
 // A lab with the mesh has nodes behind NATs, and further faults (mesh.go). The mesh must repair
 // each of these in time (repair.go), and send no plain packet (capture.go).
 //
@@ -61,6 +64,17 @@ type Options struct {
 	Out      io.Writer     // what is done, a line each
 	// LeaderFaults, if set, replace a round's random steps: each hits the leader in turn (leader.go).
 	LeaderFaults []string
+	// Deploys makes every round one of deploys. Otherwise every second round of a long run is.
+	Deploys bool
+}
+
+// long reports whether a run has time for half-dead machines and rounds of deploys.
+func (o Options) long() bool { return o.Deploys || o.Duration >= disasterAfter }
+
+// needsDisks reports whether a run can have a fault that needs the lab's disks, and whether it was asked for one.
+func (o Options) needsDisks() (needs, asked bool) {
+	asked = slices.ContainsFunc(kinds, func(k kind) bool { return k.disks && slices.Contains(o.Faults, k.name) })
+	return asked || o.long() && len(o.LeaderFaults) == 0, asked
 }
 
 // Report is what a run did and found.
@@ -70,6 +84,8 @@ type Report struct {
 	Concurrent int
 	// Repairs counts the timed repairs of the mesh, and Packets those that its captures have read.
 	Repairs, Packets int
+	// Looks counts how often the observer has looked at a service.
+	Looks int
 	// Problems are promises that were not kept, each with where and how.
 	Problems []string
 }
@@ -78,6 +94,9 @@ func (r Report) String() string {
 	mesh := ""
 	if r.Packets > 0 {
 		mesh = fmt.Sprintf("%d repairs, %d packets, ", r.Repairs, r.Packets)
+	}
+	if r.Looks > 0 {
+		mesh += fmt.Sprintf("%d looks, ", r.Looks)
 	}
 	return fmt.Sprintf("%d rounds, %d commands (%d refused, %d left open), %d faults, "+
 		"%d concurrent commands, %s%d requests and %d traces checked: %d problems",
@@ -111,6 +130,8 @@ type world struct {
 	lanAddrs map[string]string // of the slots on the LAN
 
 	captures map[string]*capture // by namespace
+
+	deploys *deploys // the round, if it is one of deploys
 }
 
 // Run does it. The error is for what kept it from being done, like a lab that does
@@ -131,6 +152,15 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 	for _, k := range kinds {
 		if slices.Contains(o.Faults, k.name) && !k.labs.has(o.Mesh) {
 			return Report{}, fmt.Errorf("fault %q is only for labs %s: leave it out, or use such a lab", k.name, k.labs)
+		}
+	}
+	names, left := Kinds()
+	for _, name := range o.Faults {
+		if !slices.Contains(names, name) && left[name] == "" {
+			return Report{}, fmt.Errorf("no such fault: %q: use %s", name, strings.Join(names, ", "))
+		}
+		if (name == lateBoot || slices.Contains(userFaults, name)) && !o.long() {
+			return Report{}, fmt.Errorf("fault %q needs rounds of deploys: ask for these, or run for %s or more", name, disasterAfter)
 		}
 	}
 	w := &world{o: o, captures: map[string]*capture{}, logs: map[string]int64{}, storeless: map[string]bool{}, disasters: map[string]bool{}, began: time.Now()}
@@ -173,7 +203,11 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 		// Of each round by itself: how the one before ended does not change it.
 		w.rng = rand.New(rand.NewPCG(o.Seed, uint64(r)))
 		w.say("round %d", r)
-		w.round(ctx)
+		if o.Deploys || o.long() && r%2 == 0 && len(o.LeaderFaults) == 0 {
+			w.deployRound(ctx)
+		} else {
+			w.round(ctx)
+		}
 		if len(w.Problems) == 0 && ctx.Err() == nil && len(o.LeaderFaults) == 0 {
 			w.disaster(ctx)
 		}
@@ -198,14 +232,27 @@ func (w *world) say(format string, args ...any) {
 
 func (w *world) problem(format string, args ...any) {
 	p := fmt.Sprintf(format, args...)
+	w.count.Lock()
 	w.Problems = append(w.Problems, p)
+	w.count.Unlock()
 	w.say("PROBLEM: %s", p)
 }
 
 // up makes the lab, each node's data on a small disk of its own that can be filled.
 func (w *world) up(ctx context.Context) error {
 	dir := "/run/shoal-lab-" + w.o.Name
-	for i := range w.o.Nodes {
+	var ownDisks int64
+	if needs, asked := w.o.needsDisks(); needs {
+		switch err := lab.CanHaveDisks(); {
+		case err == nil:
+			ownDisks = 2 * diskBytes // ext4 takes its share
+		case asked:
+			return err
+		default:
+			w.say("left out: the faults that need the lab's disks: %v", err)
+		}
+	}
+	for i := 0; i < w.o.Nodes && ownDisks == 0; i++ {
 		d := filepath.Join(dir, "node"+strconv.Itoa(i+1), "data")
 		if err := os.MkdirAll(d, 0o755); err != nil {
 			return err
@@ -219,7 +266,8 @@ func (w *world) up(ctx context.Context) error {
 	uctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	l, err := lab.Up(uctx, lab.Options{Name: w.o.Name, Dir: dir, Nodes: w.o.Nodes, Managers: 3, Binary: filepath.Join(w.o.Bin, "shoal"), DataPath: w.o.DataPath,
-		Containers: len(w.o.LeaderFaults) == 0, Mesh: w.o.Mesh, Sites: w.o.sites(), Cards: lab.CardsVirtio, Public: w.o.Mesh})
+		Containers: len(w.o.LeaderFaults) == 0, Mesh: w.o.Mesh, Sites: w.o.sites(), Cards: lab.CardsVirtio, Public: w.o.Mesh,
+		DiskBytes: ownDisks})
 	if err != nil {
 		w.unmount()
 		_ = os.RemoveAll(dir)

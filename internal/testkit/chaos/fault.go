@@ -26,6 +26,12 @@ type fault struct {
 	lossy bool // single requests may be lost, and nobody can say so
 	off   bool // the nodes have no power
 	mute  bool // the nodes' agents don't answer
+	// far is the other end of a cut. It is well, but its clients don't reach the fault's node.
+	far string
+	// harmless is set if the fault's nodes must work as if it weren't there.
+	harmless bool
+	// afterDeploys is a second part of the fault, for the time when a round's deploys have ended.
+	afterDeploys func(context.Context)
 }
 
 // kind is a way to break something.
@@ -38,6 +44,10 @@ type kind struct {
 	// quiet: it is done at quiet points only, and do heals it, too.
 	quiet bool
 	labs  labs
+	// halfDead faults need a long run, or Options.Faults must name them.
+	halfDead bool
+	// disks: it needs the lab's disks. deploys: it needs a round of deploys.
+	disks, deploys bool
 }
 
 // labs are the labs that a fault or an obstacle is for.
@@ -61,7 +71,7 @@ func Kinds() (names []string, left map[string]string) {
 			names = append(names, k.name)
 		}
 	}
-	return names, left
+	return append(names, userFaults...), left
 }
 
 var kinds = []kind{
@@ -83,6 +93,15 @@ var kinds = []kind{
 	{name: "lost-store", do: (*world).lostStore},
 	{name: "torn-file", do: (*world).tornFile},
 	{name: "lost-disk", do: (*world).lostDisk},
+	{name: "stalled-disk", do: (*world).stalledDisk, halfDead: true, disks: true},
+	{name: "read-only-disk", do: (*world).readOnlyDisk, halfDead: true, disks: true},
+	{name: "cut-pair", do: (*world).cutPair, halfDead: true, labs: noMesh},
+	{name: "cut-one-way", do: (*world).cutOneWay, halfDead: true, labs: noMesh},
+	{name: "cut-port", do: (*world).cutPort, halfDead: true, labs: noMesh},
+	{name: "copy", do: (*world).copyMachine, halfDead: true, disks: true, labs: noMesh},
+	{name: "reinstall", do: (*world).reinstall, halfDead: true, disks: true},
+	{name: "clock", do: (*world).stepClock, halfDead: true},
+	{name: lateBoot, do: (*world).lateBoot, halfDead: true, deploys: true, labs: noMesh},
 	{name: powerCut, do: (*world).cutAllPower, quiet: true},
 	{name: "lost-majority", do: (*world).lostMajority, quiet: true, labs: noMesh},
 	{name: "lost-managers", do: (*world).lostManagers, quiet: true, labs: noMesh},
@@ -94,13 +113,13 @@ var kinds = []kind{
 
 func (w *world) enabled(quiet bool) []kind {
 	return slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool {
-		if k.quiet != quiet || !k.labs.has(w.o.Mesh) {
+		if k.quiet != quiet || !k.labs.has(w.o.Mesh) || k.disks && w.lab.DiskBytes == 0 || k.deploys && w.deploys == nil {
 			return true
 		}
 		if len(w.o.Faults) > 0 {
 			return !slices.Contains(w.o.Faults, k.name)
 		}
-		return k.why != ""
+		return k.why != "" || k.halfDead && !w.o.long()
 	})
 }
 
@@ -247,14 +266,19 @@ func (w *world) fell(ctx context.Context, n string, whole bool) (*fault, error) 
 	if !whole {
 		return f, w.lab.KillAgent(n)
 	}
+	w.endTasksOf(n)
+	kctx, cancel := context.WithTimeout(ctx, scaled(30*time.Second))
+	defer cancel()
+	return f, w.lab.PowerCut(kctx, n)
+}
+
+// endTasksOf notes that a node's single tasks end with its power.
+func (w *world) endTasksOf(n string) {
 	for _, t := range w.model.tasks {
 		if t.node == n {
 			t.ended = true
 		}
 	}
-	kctx, cancel := context.WithTimeout(ctx, scaled(30*time.Second))
-	defer cancel()
-	return f, w.lab.PowerCut(kctx, n)
 }
 
 // starveAgent leaves an agent so little CPU that it answers late.
@@ -421,7 +445,10 @@ func (w *world) unmount() {
 	w.disks = nil
 }
 
-func (w *world) fullDisk(context.Context) (*fault, error) {
+func (w *world) fullDisk(ctx context.Context) (*fault, error) {
+	if w.lab.DiskBytes > 0 {
+		return w.fullOwnDisk(ctx)
+	}
 	n, err := w.victim()
 	if err != nil {
 		return nil, err

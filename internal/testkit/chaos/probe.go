@@ -31,13 +31,22 @@ const requestTime = 2 * time.Second
 
 var nameServer = netip.MustParseAddrPort("127.0.0.11:53")
 
-// get asks a whoami server who it is. The request and its answer have full segments and a short one.
+// get returns the host name of a whoami server.
 func get(ctx context.Context, ns string, to netip.AddrPort) (host string, err error) {
+	who, err := identify(ctx, ns, to)
+	return who.Host, err
+}
+
+// identity is what a whoami server says of itself.
+type identity struct{ Host, Version string }
+
+// identify asks a whoami server who it is. The request and its answer have full segments and a short one.
+func identify(ctx context.Context, ns string, to netip.AddrPort) (who identity, err error) {
 	ctx, cancel := context.WithTimeout(ctx, scaled(requestTime))
 	defer cancel()
 	c, err := nl.Dial(ctx, ns, "tcp", to)
 	if err != nil {
-		return "", err
+		return who, err
 	}
 	defer c.Close()
 	dl, _ := ctx.Deadline()
@@ -47,16 +56,15 @@ func get(ctx context.Context, ns string, to netip.AddrPort) (host string, err er
 		header += "X-Secret: " + secret + "\r\n"
 	}
 	if _, err := io.WriteString(c, "GET / HTTP/1.0\r\n"+header+"\r\n"); err != nil {
-		return "", err
+		return who, err
 	}
 	r, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil {
-		return "", err
+		return who, err
 	}
 	defer r.Body.Close()
-	var a struct{ Host string }
-	err = json.NewDecoder(r.Body).Decode(&a)
-	return a.Host, err
+	err = json.NewDecoder(r.Body).Decode(&who)
+	return who, err
 }
 
 // askByUDP sends a datagram of each size to a whoami server.

@@ -468,7 +468,7 @@ var bad = regexp.MustCompile(`level=ERROR|^panic:|^fatal error:|WARNING: DATA RA
 
 // forgiven are ERROR lines that are for a person to act on: of a fault that one would
 // have to act on.
-var forgiven = regexp.MustCompile(`no space left on device|this manager's Raft log \S+ is lost|this node is in no cluster, but tasks of an earlier one still run`)
+var forgiven = regexp.MustCompile(`no space left on device|read-only file system|this manager's Raft log \S+ is lost|this node is in no cluster, but tasks of an earlier one still run`)
 
 func (w *world) checkLogs() {
 	for _, n := range w.lab.NodeList {

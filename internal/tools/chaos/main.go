@@ -33,6 +33,7 @@ func main() {
 	leader := flag.String("leader", "", "instead of random steps, give the leader these faults in turn, with commas")
 	dataPath := flag.String("data-path", "", "VIP data path: ipvs, nft or auto")
 	mesh := flag.Bool("mesh", false, "use a cluster with the mesh, and put three nodes behind NATs")
+	deploys := flag.Bool("deploys", false, "make every round one of overlapping deploys, which an observer checks")
 	keep := flag.Bool("keep", false, "leave the lab when something was found")
 	flag.Parse()
 	if *seed == 0 {
@@ -47,7 +48,7 @@ func main() {
 		fmt.Printf("left out: fault %s: %s\n", name, why)
 	}
 	o := chaos.Options{Seed: *seed, Duration: time.Duration(*minutes * float64(time.Minute)), Rounds: *rounds, Nodes: *nodes, Bin: dir,
-		Name: fmt.Sprintf("chaos%d", os.Getpid()%1_000_000), DataPath: *dataPath, Mesh: *mesh, Keep: *keep, Out: os.Stdout}
+		Name: fmt.Sprintf("chaos%d", os.Getpid()%1_000_000), DataPath: *dataPath, Mesh: *mesh, Deploys: *deploys, Keep: *keep, Out: os.Stdout}
 	if *faults != "" {
 		o.Faults = strings.Split(*faults, ",")
 	}
@@ -56,6 +57,10 @@ func main() {
 	}
 	if *leader != "" && *faults != "" {
 		fmt.Fprintln(os.Stderr, "chaos: -leader and -faults both select the faults: use one of them")
+		os.Exit(2)
+	}
+	if *leader != "" && *deploys {
+		fmt.Fprintln(os.Stderr, "chaos: -leader and -deploys both select the rounds: use one of them")
 		os.Exit(2)
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -70,6 +75,9 @@ func main() {
 		var more []string
 		if *mesh {
 			more = append(more, "-mesh")
+		}
+		if *deploys {
+			more = append(more, "-deploys")
 		}
 		if *faults != "" {
 			more = append(more, "-faults", *faults)

@@ -8,6 +8,10 @@
 //
 // Long requests get long answers: HTTP repeats the header X-Pad, and spaces fill
 // a datagram up to the length of its request.
+//
+// Variables make it a version of a service. WHOAMI_VERSION is in each answer. After
+// WHOAMI_CRASH_AFTER or WHOAMI_DONE_AFTER it exits, with 1 or 0. It logs its start and
+// that exit to the file WHOAMI_JOURNAL, and a write at the interval WHOAMI_WRITE_EVERY.
 package main
 
 import (
@@ -29,10 +33,11 @@ import (
 
 // answer is what every protocol says.
 type answer struct {
-	Host   string `json:"host"`
-	Server string `json:"server"` // address the request came to
-	Client string `json:"client"` // address it came from
-	Path   string `json:"path,omitempty"`
+	Host    string `json:"host"`
+	Server  string `json:"server"` // address the request came to
+	Client  string `json:"client"` // address it came from
+	Path    string `json:"path,omitempty"`
+	Version string `json:"version,omitempty"`
 }
 
 var status = flag.Int("status", http.StatusOK, "status code of HTTP answers, to play a broken version")
@@ -53,6 +58,9 @@ func run(httpAddr, udpAddr, tcpAddr string) error {
 	if err != nil {
 		return err
 	}
+	if err := play(host); err != nil {
+		return err
+	}
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer cancel()
 	// Datagrams and lines first: who waits for the HTTP port finds all of them.
@@ -68,7 +76,7 @@ func run(httpAddr, udpAddr, tcpAddr string) error {
 				if err != nil {
 					return
 				}
-				b, _ := json.Marshal(answer{Host: host, Server: pc.LocalAddr().String(), Client: from.String()})
+				b, _ := json.Marshal(answer{Host: host, Version: version, Server: pc.LocalAddr().String(), Client: from.String()})
 				_, _ = pc.WriteTo(append(b, bytes.Repeat([]byte{' '}, max(0, n-len(b)))...), from)
 			}
 		}()
@@ -108,7 +116,7 @@ func run(httpAddr, udpAddr, tcpAddr string) error {
 		w.Header()["X-Pad"] = r.Header["X-Pad"]
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(*status)
-		_ = json.NewEncoder(w).Encode(answer{Host: host, Server: local.String(), Client: r.RemoteAddr, Path: r.URL.Path})
+		_ = json.NewEncoder(w).Encode(answer{Host: host, Version: version, Server: local.String(), Client: r.RemoteAddr, Path: r.URL.Path})
 	})}
 	mux := http.NewServeMux()
 	mux.Handle("/bytes/{n}", srv.Handler)
@@ -133,7 +141,7 @@ func lines(c net.Conn, host string) {
 	defer c.Close()
 	sc := bufio.NewScanner(c)
 	for sc.Scan() {
-		b, _ := json.Marshal(answer{Host: host, Server: c.LocalAddr().String(), Client: c.RemoteAddr().String(), Path: sc.Text()})
+		b, _ := json.Marshal(answer{Host: host, Version: version, Server: c.LocalAddr().String(), Client: c.RemoteAddr().String(), Path: sc.Text()})
 		if _, err := c.Write(append(b, '\n')); err != nil {
 			return
 		}
