@@ -28,6 +28,7 @@ type fsm struct {
 
 	created leader.Creations
 	logins  loginNews
+	times   leader.LogTime
 
 	mu      sync.RWMutex
 	st      *state.State
@@ -159,6 +160,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	}
 	r := f.st.Apply(l.Index, cmd)
 	f.created.Note(cmd, r)
+	f.times.Applied(cmd, l.AppendedAt)
 	f.noteRoles(f.st.Effect().Listed)
 	at := l.AppendedAt
 	if at.IsZero() {

@@ -116,7 +116,7 @@ func TestUpdatePausesForAReplicaThatIsNotRestarted(t *testing.T) {
 	d.pass(10_000)
 	d.fail(d.live(id)[0])
 	d.wantLeast(id, 2)
-	d.wantUpdate(id, spec.UpdatePaused, "waits for replica q.1, which is no longer restarted")
+	d.wantUpdate(id, spec.UpdatePaused, "early termination") // though the monitor period is over
 }
 
 func TestMoveWaitsForAMemberThatIsDown(t *testing.T) {

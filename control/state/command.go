@@ -97,6 +97,8 @@ type Command struct {
 	EndLeases      *EndLeases      `json:"end_leases,omitempty" level:"14"`
 	ForgetRequests *ForgetRequests `json:"forget_requests,omitempty" level:"14"`
 
+	StepClock *StepClock `json:"step_clock,omitempty" level:"25"`
+
 	HoldLease *HoldLease `json:"hold_lease,omitempty" level:"25"`
 }
 
@@ -191,6 +193,8 @@ type UpdateService struct {
 	// Rebalance has replicas replaced, instead of all else, until the service is spread
 	// as one that is made anew.
 	Rebalance bool `json:"rebalance,omitempty" level:"2"`
+	// ByLoad lets Rebalance move a service's only replica to a node with fewer tasks.
+	ByLoad bool `json:"by_load,omitempty" level:"25"`
 	// Canary makes Spec the spec of the service's canary. Promote, instead of all else, finishes that update.
 	Canary  *spec.CanaryRequest `json:"canary,omitempty" level:"11"`
 	Promote bool                `json:"promote,omitempty" level:"11"`

@@ -279,6 +279,10 @@ func everyKind(c *cluster) {
 	if c.level >= 22 {
 		c.must(Command{ReportImage: &ReportImage{Node: c.sorted()[0].id, Task: "nosuch", Now: c.now}})
 	}
+	if c.level >= 25 {
+		c.pass(2000)
+		c.must(Command{StepClock: &StepClock{By: 2000}})
+	}
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {

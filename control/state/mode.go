@@ -93,24 +93,13 @@ func (replicated) asleep(p *planner, sp *slotPlan) bool {
 	if t == nil || sp.best != nil || sp.stale != nil || t.Status.State != spec.TaskLost && !p.lost[t] {
 		return false
 	}
-	n, v := p.s.nodes[t.Node], p.s.versionOf(t)
-	if n == nil || n.Status != spec.NodeDown || n.Availability == spec.AvailabilityDrain || v == nil || t.rev != v.rev {
-		return false
-	}
-	lost := t.ended
-	if p.lost[t] {
-		lost = p.now
-	}
-	until := lost + n.ReplaceAfter.Milliseconds()
-	if until <= p.now || lost > p.now+clockSlack || n.ReplaceAfter == 0 {
+	until := replacedAt(p.s.nodes[t.Node], p.s.versionOf(t), t, p.now)
+	if until <= p.now {
 		return false
 	}
 	p.again(until)
 	return true
 }
-
-// clockSlack is how far ahead the clock of a former leader may have been, in milliseconds, for its times to count.
-const clockSlack = 10_000
 
 func (replicated) room(v *service, _ int) bool { return v.active() < v.Spec.Replicas }
 

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/base/levels"
@@ -10,16 +11,46 @@ import (
 // rebalance marks replicas as to be replaced, fewest first, so that the updater, by
 // the service's policy, brings them to where a service that is made anew would have
 // them. What moved away when a node died does not come back by itself.
-func (s *State) rebalance(v *service) error {
+func (s *State) rebalance(v *service, byLoad bool) error {
 	moved, err := s.uneven(v)
 	if err != nil {
 		return err
+	}
+	if byLoad && len(moved) == 0 && v.Spec.Replicas == 1 {
+		if t, _ := crowded(newPlanner(s, 0), v); t != nil {
+			moved = append(moved, t)
+		}
 	}
 	for _, t := range moved {
 		t.rev = 0
 	}
 	v.Update = nil // it is over, and what is done now is by the policy for updates
 	return nil
+}
+
+// Unmoved says why a user's rebalance of a service would move nothing. It returns "" if a replica would move, or if the
+// command would be refused.
+func (s *State) Unmoved(ref string) string {
+	v, err := s.service(ref)
+	if err != nil {
+		return ""
+	}
+	if moved, err := s.uneven(v); err != nil || len(moved) > 0 {
+		return ""
+	}
+	why := "its replicas are spread as evenly as the available nodes and its placement allow"
+	switch {
+	case v.Spec.Replicas == 0 || v.Spec.Attaches() || v.Spec.HasBackends():
+		why = "it has no replicas"
+	case v.Spec.Replicas > 1:
+	case s.level < levels.Outcome:
+		why = fmt.Sprintf("a single replica moves only when all managers have feature level %d", levels.Outcome)
+	default:
+		if _, why = crowded(newPlanner(s, 0), v); why == "" {
+			return ""
+		}
+	}
+	return fmt.Sprintf("no replica of %s moves: %s", v.Spec.Name, why)
 }
 
 // Uneven returns the services that ask for automatic rebalancing, and would get replicas moved by it. busy is set if

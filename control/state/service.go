@@ -186,7 +186,7 @@ func (s *State) updateService(c *UpdateService) Result {
 		return Result{Service: &out}
 	}
 	if c.Rebalance {
-		if err := s.rebalance(v); err != nil {
+		if err := s.rebalance(v, c.ByLoad); err != nil {
 			return Result{Err: err}
 		}
 		s.event("service", "update", v.ID, v.Spec.Name)
@@ -319,12 +319,20 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	if s.rules >= levels.Deploy {
 		s.retell(v)
 	}
+	joins := false
+	if s.rules >= levels.Outcome && s.sameTemplate(old, sp) {
+		joins = v.joinUpdate(old)
+	}
 	if amends {
 		v.renewPrevious(old)
-	} else if s.rules >= levels.Updates {
+	} else if s.rules >= levels.Updates && !joins {
 		v.Previous, v.prevRev = &old, rev
 	}
-	if s.rules >= levels.Updates && (!amends || v.Update.Paused()) {
+	if joins && v.rev == rev {
+		if v.Update.Paused() {
+			v.resume(now)
+		}
+	} else if s.rules >= levels.Updates && (!amends || v.Update.Paused()) {
 		v.Update = nil
 		if s.dirty(v) && !sp.Job() && !v.Canary.Active() { // a job begins anew
 			v.Update = &spec.UpdateStatus{State: spec.Updating, StartedAt: now, Since: s.since(), Message: "update in progress"}

@@ -49,7 +49,7 @@ func (pl *Planner) Plan(s *State, now int64) (ops []ScheduleOp, next int64) {
 	pl.catchUp(s)
 	vs := slices.Collect(maps.Keys(pl.open))
 	// By age: whoever was there first gets the last address.
-	slices.SortFunc(vs, func(a, b *service) int { return cmp.Or(cmp.Compare(a.Created, b.Created), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(vs, olderFirst)
 	pl.open = map[*service]bool{} // a map that once was large stays slow to walk
 	for _, v := range vs {
 		if p.full() {
@@ -73,6 +73,10 @@ func (pl *Planner) Plan(s *State, now int64) (ops []ScheduleOp, next int64) {
 		p.again(now)
 	}
 	return p.ops, p.next
+}
+
+func olderFirst(a, b *service) int {
+	return cmp.Or(cmp.Compare(a.Created, b.Created), cmp.Compare(a.ID, b.ID))
 }
 
 // waits tells whether a task of the service has no node yet: it may get one when something

@@ -15,6 +15,9 @@ func TestPackageStaysSmall(t *testing.T) {
 			{Name: "planner", Methods: 122, Fields: 14},
 		},
 		Raises: []sizetest.Raise{
+			{What: "branches", By: 120, Why: "an update's way back, steps of the clock, and the spread of single replicas"},
+			{What: "methods of State", By: 3, Why: "why a replica waits or stays, and the latest stored time"},
+			{What: "methods of planner", By: 2, Why: "the spread of single replicas"},
 			{What: "methods of State", By: 1, Why: "the accessor of leases"},
 			{What: "methods of State", By: 2, Why: "the queries of data and of drains"},
 			{What: "methods of State", By: 1, Why: "the accessor of requests"},

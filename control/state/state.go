@@ -630,6 +630,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.writers.end(c.EndLeases)
 	case c.HoldLease != nil:
 		return s.writers.hold(c.HoldLease, s.tasks[c.HoldLease.Task])
+	case c.StepClock != nil:
+		return clock{s, s.tasks, s.services}.step(c.StepClock.By)
 	case c.UpdateCluster != nil:
 		return s.updateCluster(c.UpdateCluster)
 	case c.ChangeAddress != nil:

@@ -112,8 +112,13 @@ func (s *State) since() uint64 {
 	return s.seq
 }
 
+// crashed reports whether a task's program has failed, and its node isn't the reason.
+func crashed(t *task) bool {
+	return t.Status.State != spec.TaskComplete && t.why().Code != cause.LeaseOver && t.recall == ""
+}
+
 // failure is a task of the update that failed in a slot, or found no place; nil: none
-// has. A slot counts once.
+// has. A slot counts once. A crash counts however late it comes, and any other end only within the monitor period.
 func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool) {
 	monitor := sv.up.Monitor.Milliseconds()
 	for _, t := range sv.v.slot(sp.slot) {
@@ -125,7 +130,7 @@ func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool
 			if t.Status.State == spec.TaskComplete && !sv.v.Spec.Restarts(spec.TaskComplete) {
 				continue // it is meant to end
 			}
-			if t.started == 0 || t.ended-t.started <= monitor {
+			if t.started == 0 || t.ended-t.started <= monitor || crashed(t) {
 				return t, false
 			}
 		case spec.TaskPending:
@@ -135,14 +140,49 @@ func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool
 			if t != sp.best || sp.ending || awaitsOld(t) || awaitsMove(t) || awaitsTurn(t) || awaitsImage(t) || p.waits(sv.v, t) {
 				continue // nobody has looked for its node yet
 			}
-			until, past := p.past(max(t.Created, t.NotBefore), monitor)
+			until, past := p.past(max(t.Created, t.NotBefore, sv.up.st.StartedAt), monitor)
 			if past {
 				return t, true
 			}
 			p.again(until + 1)
 		}
 	}
+	if sp.best == nil && sp.stale != nil && sp.last != nil {
+		if _, _, restarts := p.restart(sv.v, sp.last); !restarts {
+			return sp.last, false // nothing will replace the old task
+		}
+	}
 	return nil, false
+}
+
+// passed returns when a slot first ran the update's version, if such a run has outlasted the monitor period and has
+// ended. The update doesn't wait for that slot again, because a program that exits regularly would hold it for ever.
+// since is 0 if the first run is no longer remembered.
+func (u *updater) passed(v *service, sp *slotPlan) (since int64, ok bool) {
+	if sp.stale != nil || !u.st.Active() {
+		return 0, false
+	}
+	for _, t := range v.slot(sp.slot) {
+		exited := t.Status.State == spec.TaskComplete || t.Status.State == spec.TaskFailed
+		if !exited || t.was != 0 || t.started == 0 || !u.ofUpdate(v, t) || t.ended-t.started <= u.Monitor.Milliseconds() {
+			continue
+		}
+		if t.Attempt > 0 {
+			return 0, true
+		}
+		return t.started, true
+	}
+	return 0, false
+}
+
+// strandedBefore reports whether a slot had no node before the update, and has nothing for the update to replace.
+func (u *updater) strandedBefore(v *service, sp *slotPlan) bool {
+	t := sp.best
+	if t == nil || sp.stale != nil || t.Node != "" || u.ofUpdate(v, t) {
+		return false
+	}
+	code := t.why().Code
+	return code == cause.NoNode || code == cause.WaitsForData
 }
 
 // judge counts the failures of an update, and ends it when there are too many, or
@@ -153,7 +193,7 @@ func (p *planner) judge(sv *servicePlan) {
 	var firstSlot *slotPlan
 	unplaced := false
 	failed, waiting, slots, open := 0, 0, 0, 0
-	abandoned := false // a replica of this version is no longer restarted, or is unreachable
+	abandoned := false // a replica of this version is no longer restarted, has no node, is paused or is unreachable
 	last, replaced := u.st.StartedAt, false
 	for i := range p.slots {
 		sp := &p.slots[i]
@@ -171,16 +211,17 @@ func (p *planner) judge(sv *servicePlan) {
 			}
 			sp.failed, sp.excused = true, t.why().Code != cause.WaitsForData
 		}
-		if u.ofUpdate(v, sp.best) && running(sp.best) {
+		_, passed := u.passed(v, sp)
+		if t == nil && !passed && u.ofUpdate(v, sp.best) && running(sp.best) {
 			if !replaced {
 				last = 0
 			}
 			last, replaced = max(last, sp.best.started), true // when the newest came up
 		}
-		abandoned = abandoned || running(sp.best) && p.isolationAt(sp.best) == isolated
-		if t == nil && p.givenUp(sv, sp) {
+		abandoned = abandoned || running(sp.best) && (sp.best.Status.Paused || p.isolationAt(sp.best) == isolated)
+		if t == nil && (p.givenUp(sv, sp) || u.strandedBefore(v, sp)) {
 			abandoned = true
-		} else if t == nil && (!running(sp.best) || sp.stale != nil) {
+		} else if t == nil && !passed && (!running(sp.best) || sp.stale != nil) {
 			open++
 		}
 	}
@@ -267,13 +308,21 @@ func (p *planner) underway(sv *servicePlan, sp *slotPlan) bool {
 	if sp.failed {
 		return false
 	}
+	// The delay is between a slot that is done and the next.
+	delays := func(since int64) bool {
+		until, past := p.past(since, sv.up.Delay.Milliseconds())
+		if past || p.now >= until {
+			return false
+		}
+		p.again(until)
+		return true
+	}
+	if since, passed := sv.up.passed(v, sp); passed {
+		return delays(since)
+	}
 	if sp.best != nil {
 		if running(sp.best) && sv.up.st.Active() && sv.up.ofUpdate(v, sp.best) {
-			// The delay is between a slot that is done and the next.
-			if until, past := p.past(sp.best.started, sv.up.Delay.Milliseconds()); !past && p.now < until {
-				p.again(until)
-				return true
-			}
+			return delays(sp.best.started)
 		}
 		return !running(sp.best) && (sp.stale != nil || sp.ending || sp.best.Node != "" || p.waits(v, sp.best))
 	}

@@ -5400,6 +5400,7 @@ type Task struct {
 	Finding        *Finding               `protobuf:"bytes,22,opt,name=finding,proto3" json:"finding,omitempty"`                                        // told by the leader: why its program misses connections
 	Docker         string                 `protobuf:"bytes,23,opt,name=docker,proto3" json:"docker,omitempty"`                                          // JSON: the container as a client of Docker's API posted it; empty: none did
 	ByWorker       bool                   `protobuf:"varint,170,opt,name=by_worker,json=byWorker,proto3" json:"by_worker,omitempty"`                    // its worker has made it
+	Held           string                 `protobuf:"bytes,180,opt,name=held,proto3" json:"held,omitempty"`                                             // told by the leader: why the managers don't replace it yet, and when they will
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -5607,6 +5608,13 @@ func (x *Task) GetByWorker() bool {
 		return x.ByWorker
 	}
 	return false
+}
+
+func (x *Task) GetHeld() string {
+	if x != nil {
+		return x.Held
+	}
+	return ""
 }
 
 // CutOff says why a ready node gets replicas only if no other fits.
@@ -27802,7 +27810,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bStopping\x12\x16\n" +
 	"\x06signal\x18\x01 \x01(\tR\x06signal\x12\x1e\n" +
 	"\bgrace_ns\x18\x02 \x01(\x03H\x00R\agraceNs\x88\x01\x01B\v\n" +
-	"\t_grace_ns\"\x9c\x06\n" +
+	"\t_grace_ns\"\xb1\x06\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -27831,7 +27839,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"volumeNote\x12+\n" +
 	"\afinding\x18\x16 \x01(\v2\x11.shoal.v1.FindingR\afinding\x12\x16\n" +
 	"\x06docker\x18\x17 \x01(\tR\x06docker\x12\x1c\n" +
-	"\tby_worker\x18\xaa\x01 \x01(\bR\bbyWorker\"\x82\x01\n" +
+	"\tby_worker\x18\xaa\x01 \x01(\bR\bbyWorker\x12\x13\n" +
+	"\x04held\x18\xb4\x01 \x01(\tR\x04held\"\x82\x01\n" +
 	"\x06CutOff\x12\x19\n" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12%\n" +
 	"\x05cause\x18\x02 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12\x1a\n" +

@@ -103,14 +103,23 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 	if s.h.Level() >= levels.Updates { // managers of before don't know the field
 		cmd.Now = time.Now().UnixMilli()
 	}
+	cmd.ByLoad = cmd.Rebalance && s.h.Level() >= levels.Outcome
 	var before state.Forecast
-	s.h.Read(func(st *state.State) { before = st.Data().Forecast(cmd.Ref) })
+	var unmoved string
+	s.h.Read(func(st *state.State) {
+		before = st.Data().Forecast(cmd.Ref)
+		if cmd.Rebalance {
+			unmoved = st.Unmoved(cmd.Ref)
+		}
+	})
 	res, err := s.h.ProposeWhenFree(ctx, state.Command{UpdateService: cmd})
 	if err != nil {
 		return nil, err
 	}
 	out := api.Service(*res.Service, 0)
-	if changes {
+	if unmoved != "" {
+		out.Warnings = []string{unmoved}
+	} else if changes && !cmd.Rebalance {
 		out.Warnings = append(before.Warnings(res.Service), rights.ScaleWarnings(leader.UserOf(ctx), res.Service)...)
 		s.h.Read(func(st *state.State) {
 			out.Warnings = append(out.Warnings, st.Surroundings().OfService(res.Service)...)

@@ -193,6 +193,11 @@ func (s *Scope) withinQuota(request any) error {
 	case *shoalv1.UpdateServiceRequest:
 		v, _ := s.st.ServiceByID(r.Ref)
 		next = updated(&v, r)
+		if back := rolledBack(&v, next[0]); back != nil {
+			if err := s.Excess(s.Usage(), s.usageWith([]*spec.ServiceSpec{back}, 0)); err != nil {
+				return err
+			}
+		}
 	case *shoalv1.ConnectNetworkRequest:
 		v, _ := s.st.ServiceByID(r.Target)
 		v.Spec.Networks = append(slices.Clip(v.Spec.Networks), spec.NetworkAttachment{Network: r.Network})
@@ -201,6 +206,18 @@ func (s *Scope) withinQuota(request any) error {
 		return nil
 	}
 	return s.Excess(s.Usage(), s.usageWith(next, addresses))
+}
+
+// rolledBack returns what the managers would roll a service back to by themselves, if next scales it up during an
+// update. Such a rollback keeps the number of replicas. Otherwise it returns nil.
+func rolledBack(v *spec.Service, next *spec.ServiceSpec) *spec.ServiceSpec {
+	unfinished := (v.Update.Active() || v.Update.Paused()) && !v.Update.Back()
+	if !unfinished || v.Previous == nil || next.Replicas <= v.Spec.Replicas || next.UpdatePolicy().FailureAction != spec.FailureRollback {
+		return nil
+	}
+	back := *v.Previous
+	back.Replicas = next.Replicas
+	return &back
 }
 
 // updated returns the versions that a service runs after a request.
