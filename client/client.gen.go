@@ -175,6 +175,11 @@ func LeavesFiles(t *shoalv1.Task, drain *shoalv1.ListVolumesResponse) bool {
 	return plain.LeavesFiles(t, drain)
 }
 
+// Lost reports whether a task's node went down, and hasn't said since how the task is. Its program may still run.
+func Lost(t *shoalv1.Task) bool {
+	return plain.Lost(t)
+}
+
 // Merged is m with what add has.
 func Merged(m, add map[string]string) map[string]string {
 	return plain.Merged(m, add)
@@ -491,7 +496,7 @@ func (c *Client) Blobs(ctx context.Context, kind spec.BlobKind, refs ...string) 
 // Converge waits until a service has as many running tasks as it wants, and every
 // node's kernel follows. It calls show whenever it has looked, in this goroutine. It
 // fails, and says what is in the way, when an update ends otherwise than asked for, when
-// replicas are given up, or when nothing moves for two minutes.
+// another version takes the place of the one in s, when replicas are given up, or when nothing moves for two minutes.
 func (c *Client) Converge(ctx context.Context, s *shoalv1.Service, show func(Convergence)) error {
 	return c.plain().Converge(ctx, s, show)
 }
@@ -499,6 +504,11 @@ func (c *Client) Converge(ctx context.Context, s *shoalv1.Service, show func(Con
 // ConvergeCanary is [Client.Converge] with the Tracker that [NewCanaryTracker] returns.
 func (c *Client) ConvergeCanary(ctx context.Context, s *shoalv1.Service, verdict bool, show func(Convergence)) error {
 	return c.plain().ConvergeCanary(ctx, s, verdict, show)
+}
+
+// ConvergeReplicas is [Client.Converge] for a service that was scaled or rebalanced. Its replicas may have any version.
+func (c *Client) ConvergeReplicas(ctx context.Context, s *shoalv1.Service, show func(Convergence)) error {
+	return c.plain().ConvergeReplicas(ctx, s, show)
 }
 
 // CreateAddress creates a floating address, with retries like CreateService.
@@ -677,6 +687,12 @@ func (c *Client) Tasks(ctx context.Context, req *shoalv1.ListTasksRequest) ([]*s
 	return c.plain().Tasks(ctx, req)
 }
 
+// Unconfirmed returns a warning for each node that hasn't confirmed the end of some tasks. Pass the tasks as they were
+// before they were stopped or removed. It waits up to 2 s for nodes that the managers don't take for down yet.
+func (c *Client) Unconfirmed(ctx context.Context, tasks []*shoalv1.Task) []*shoalv1.NodeFault {
+	return c.plain().Unconfirmed(ctx, tasks)
+}
+
 // UpdateAddress changes the settings of a floating address with edit, and returns its ID. If another
 // command is quicker, it calls edit again with the newer settings.
 func (c *Client) UpdateAddress(ctx context.Context, ref string, edit func(*shoalv1.Address) error) (string, error) {
@@ -740,7 +756,8 @@ func (c *Client) Watch(req *shoalv1.WatchRequest) *Watcher {
 //	// Verdict says why an awaited canary was promoted. It is set once, before the update that follows.
 //	Verdict string
 //
-//	// Faults are what nodes can't do for the service. They are told when it is done.
+//	// Faults are what nodes can't do for the service, or haven't confirmed, and what differs from the request. They are
+//	// told when it is done.
 //	Faults []*shoalv1.NodeFault
 //
 //	// Away is why the managers have not been reached for some seconds. Nothing else is
@@ -908,7 +925,7 @@ type SpreadError = plain.SpreadError
 // uses one. Use Trackers directly to follow many services with one [Watcher].
 //
 //	// Look returns how far a service is, given all of its tasks. It fails if an update ended
-//	// otherwise than asked for, or if replicas are no longer restarted.
+//	// otherwise than asked for, if another version has taken its place, or if replicas are no longer restarted.
 //	func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, error)
 type Tracker = plain.Tracker
 

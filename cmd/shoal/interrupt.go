@@ -40,7 +40,7 @@ func exitAfterSignal(ctx context.Context, release func(), root *cobra.Command, a
 	cancel := context.AfterFunc(ctx, func() {
 		release()
 		time.Sleep(grace)
-		cli.WriteError(os.Stderr, errors.New("interrupted"))
+		cli.WriteError(os.Stderr, cli.AfterChanges(ctx, errors.New("interrupted")))
 		os.Exit(exitInterrupted)
 	})
 	return func() { cancel() }

@@ -12,11 +12,12 @@ import (
 	"syscall"
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 func main() {
 	runHelper()
-	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, cancel := signal.NotifyContext(rpc.WithEffects(context.Background()), os.Interrupt, syscall.SIGTERM)
 	root := commandTree(os.Stdin, os.Stdout, os.Stderr)
 	stop := exitAfterSignal(ctx, cancel, root, os.Args[1:])
 	code := cli.Execute(ctx, root, os.Args[1:])

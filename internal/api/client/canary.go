@@ -78,6 +78,7 @@ func (c *Client) ConvergeCanary(ctx context.Context, s *shoalv1.Service, verdict
 func NewCanaryTracker(s *shoalv1.Service, verdict bool) *Tracker {
 	t := NewTracker(s)
 	if c := ActiveCanary(s); c != nil {
+		t.asked = asked{service: &shoalv1.Service{Version: s.GetVersion()}, spec: c.GetSpec(), deploys: true}
 		t.canary = &awaitedCanary{revision: c.Revision, failures: c.GetNew().GetFailures(), verdict: verdict}
 	}
 	return t

@@ -38,9 +38,10 @@ func New(socket string) *Client {
 // Through returns a client that sends its requests through h. socket says in errors where the agent is.
 func Through(socket string, h connect.HTTPClient) *Client {
 	o := connect.WithInterceptors(explain{socket}, again{new(atomic.Bool)})
-	local := rpc.NewLocalClient(h, "http://shoal", o)
-	control := rpc.NewControlClient(h, "http://shoal", connect.WithInterceptors(settle{local}), o)
-	return &Client{socket, control, rpc.NewNodeClient(h, "http://shoal", o), local}
+	effects := connect.WithInterceptors(connect.UnaryInterceptorFunc(noteEffects))
+	local := rpc.NewLocalClient(h, "http://shoal", effects, o)
+	control := rpc.NewControlClient(h, "http://shoal", effects, connect.WithInterceptors(settle{local}), o)
+	return &Client{socket, control, rpc.NewNodeClient(h, "http://shoal", effects, o), local}
 }
 
 // Explain adds what to do to an error that says that no agent responds. It returns other

@@ -32,7 +32,8 @@ type Convergence struct {
 	Busy bool
 	// Verdict says why an awaited canary was promoted. It is set once, before the update that follows.
 	Verdict string
-	// Faults are what nodes can't do for the service. They are told when it is done.
+	// Faults are what nodes can't do for the service, or haven't confirmed, and what differs from the request. They are
+	// told when it is done.
 	Faults []*shoalv1.NodeFault
 	// Away is why the managers have not been reached for some seconds. Nothing else is
 	// set then, and Converge goes on.
@@ -42,9 +43,20 @@ type Convergence struct {
 // Converge waits until a service has as many running tasks as it wants, and every
 // node's kernel follows. It calls show whenever it has looked, in this goroutine. It
 // fails, and says what is in the way, when an update ends otherwise than asked for, when
-// replicas are given up, or when nothing moves for two minutes.
+// another version takes the place of the one in s, when replicas are given up, or when nothing moves for two minutes.
 func (c *Client) Converge(ctx context.Context, s *shoalv1.Service, show func(Convergence)) error {
 	return c.converge(ctx, s, NewTracker(s), show)
+}
+
+// ConvergeReplicas is [Client.Converge] for a service that was scaled or rebalanced. Its replicas may have any version.
+func (c *Client) ConvergeReplicas(ctx context.Context, s *shoalv1.Service, show func(Convergence)) error {
+	return c.converge(ctx, s, newReplicasTracker(s), show)
+}
+
+func newReplicasTracker(s *shoalv1.Service) *Tracker {
+	t := NewTracker(s)
+	t.asked.deploys, t.asked.onlyReplicas = false, true
+	return t
 }
 
 func (c *Client) converge(ctx context.Context, s *shoalv1.Service, tracker *Tracker, show func(Convergence)) error {
@@ -112,15 +124,19 @@ type Tracker struct {
 	doubted time.Time
 
 	canary *awaitedCanary // nil: it waits for no canary
+
+	asked    asked
+	absences absences
+	motion   motion
 }
 
 // NewTracker returns a Tracker that waits for the spec that s has.
 func NewTracker(s *shoalv1.Service) *Tracker {
-	return &Tracker{back: api.ToUpdateStatus(s.GetUpdateStatus()).Back()}
+	return &Tracker{back: api.ToUpdateStatus(s.GetUpdateStatus()).Back(), asked: askedOf(s)}
 }
 
 // Look returns how far a service is, given all of its tasks. It fails if an update ended
-// otherwise than asked for, or if replicas are no longer restarted.
+// otherwise than asked for, if another version has taken its place, or if replicas are no longer restarted.
 func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, error) {
 	if t.canary != nil {
 		now, ended, err := t.canary.look(s, tasks)
@@ -133,6 +149,7 @@ func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 	if len(s.GetSpec().GetBackends()) > 0 {
 		return t.lookAtBackends(s, tasks)
 	}
+	all := tasks
 	tasks, canaries := withoutCanary(s, tasks)
 	sp, update, want := s.GetSpec(), s.GetUpdateStatus(), Desired(s)
 	name, stale := sp.GetName(), int(s.Stale)
@@ -140,7 +157,15 @@ func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 	tasks = ofRevision(s, tasks)
 	complete := completed(tasks, sp)
 	now := Convergence{Line: fmt.Sprintf("%s: %d/%d running", name, running, want), Reason: strings.Join(strings.Fields(why), " ")}
-	there := running+complete == want
+	// A rollback that the command hasn't asked for is awaited, and reported below.
+	if err := t.asked.overtaken(s); err != nil && (t.back || !api.ToUpdateStatus(update).Back()) {
+		return now, err
+	}
+	absent := t.absences.excused(tasks)
+	if t.asked.deploys && running == 0 {
+		absent = nil
+	}
+	there := running+complete+len(absent) == want
 	if (spec.ServiceSpec{Mode: sp.GetMode()}).Job() {
 		now.Busy = running > 0
 		there, want = s.Completed == s.ToComplete, int(s.ToComplete)
@@ -167,18 +192,22 @@ func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 	// A leader may pause an update whose replicas end early, even if they are meant to.
 	ranOnce := there && complete > 0 && complete == want && update.GetState() == spec.UpdatePaused
 	if active {
-		now.Busy = true
+		now.Busy = now.Busy || !t.motion.stands(s, tasks)
 		if there {
 			now.Line += ", being watched"
 		}
 		if update.GetState() == spec.RollbackStarted && !t.back {
 			now.Line += ", " + update.GetMessage()
 		}
-	} else if err := updateOutcome(update, t.back); err != nil && extra == 0 && !ranOnce {
+	} else if err := updateOutcome(update, t.back || t.asked.keptByRollback(s)); err != nil && extra == 0 && !ranOnce {
 		return now, fmt.Errorf("%w (%s): see 'shoal svc ps %s'", err, now.Line, name)
 	}
 	if t.followed(s, &now, !active && there) {
-		return Convergence{Line: now.Line, Done: true, Faults: s.Faults}, nil
+		faults := slices.Concat(s.GetFaults(), leftBehind(s, all), t.asked.warnings(s))
+		for _, a := range absent {
+			faults = append(faults, &shoalv1.NodeFault{Node: a.GetName(), Message: Reason(a)})
+		}
+		return Convergence{Line: now.Line, Done: true, Faults: faults}, nil
 	}
 	stopped := func(t *shoalv1.Task) bool { return Ended(t) && t.Desired != spec.DesiredRunning } // its slot begins anew
 	if last := givenUp(slices.DeleteFunc(tasks, stopped), want, sp); last == nil || stale+extra > 0 {
@@ -232,6 +261,7 @@ func GivenUp(s *shoalv1.Service, tasks []*shoalv1.Task) []*shoalv1.Task {
 // and of the running ones those that are not yet on the networks that they should be on.
 // why is what a task says that is to run; "" if none says anything.
 func progress(tasks []*shoalv1.Task) (running, extra, rewiring int, why string) {
+	held := ""
 	for _, t := range tasks {
 		st := t.GetStatus()
 		switch {
@@ -244,11 +274,13 @@ func progress(tasks []*shoalv1.Task) (running, extra, rewiring int, why string) 
 		case t.Desired != spec.DesiredRunning && !Ended(t):
 			extra++
 		}
-		if st.GetMessage() != "" && t.Desired == spec.DesiredRunning {
+		if t.GetHeld() != "" {
+			held = fmt.Sprintf("%s: %s", t.GetName(), Reason(t))
+		} else if st.GetMessage() != "" && t.Desired == spec.DesiredRunning {
 			why = fmt.Sprintf("%s: %s: %s", t.Name, st.GetState(), findings.Message(t))
 		}
 	}
-	return running, extra, rewiring, why
+	return running, extra, rewiring, strings.Trim(why+"; "+held, "; ")
 }
 
 // giveUpAfter is how long a slot must look given up: its next task may be on its way.

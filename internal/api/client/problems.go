@@ -80,10 +80,14 @@ func lostWith(t *shoalv1.Task) string {
 
 // Reason returns a task's message for people, with what its node has found. That of a lost task stays true when its node is back.
 func Reason(t *shoalv1.Task) string {
+	message := findings.Message(t)
 	if node := lostWith(t); node != "" {
-		return node + " went down"
+		message = node + " went down"
 	}
-	return findings.Message(t)
+	if message != "" && t.GetHeld() != "" {
+		message += "; "
+	}
+	return message + t.GetHeld()
 }
 
 // ServicesOf returns the ID of a replica's service, or the IDs of the services of which an

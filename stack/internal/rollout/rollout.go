@@ -230,7 +230,11 @@ func (r *rollout) observe(now *shoalv1.WatchResponse) {
 		r.tasks[t.Service] = append(r.tasks[t.Service], t)
 	}
 	for _, u := range r.units {
-		if u.begun() && !u.done && u.err == nil {
+		switch {
+		case !u.begun() || u.err != nil:
+		case u.done:
+			u.recheck(r.services[u.Service.GetId()])
+		default:
 			r.look(u)
 		}
 	}

@@ -210,6 +210,23 @@ func TestRun(t *testing.T) {
 	}
 }
 
+// A service that was done counts only while it keeps its version.
+func TestRunLooksAtDoneServices(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
+		w := newWorld()
+		w.add("db", "", always(spec.TaskRunning))
+		w.add("web", "", after(time.Minute, spec.TaskStarting, spec.TaskRunning))
+		w.report = func(age time.Duration, _ *shoalv1.WatchResponse) error {
+			if age > 30*time.Second {
+				w.services["db"] = &shoalv1.Service{Id: "db", Version: 2,
+					Spec: &shoalv1.ServiceSpec{Name: "db", Replicas: 1, Task: &shoalv1.TaskSpec{Env: []string{"V=other"}}}}
+			}
+			return nil
+		}
+		w.expect(t, Options{}, map[string]int{"db": 0, "web": 0}, "service db was changed by another command")
+	})
+}
+
 func TestRunWithOddReports(t *testing.T) {
 	const s = time.Second
 	away := connect.NewError(connect.CodeUnavailable, errors.New("no leader"))

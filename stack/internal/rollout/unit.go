@@ -113,7 +113,7 @@ func (u *unit) observe(s *shoalv1.Service, tasks []*shoalv1.Task, timeout time.D
 		u.now, err = u.tracker.Look(s, tasks)
 	}
 	if err == nil && u.now.Done && !sameTask(s, u.Service) {
-		err = fmt.Errorf("service %s was changed by another command in the meantime: check it with 'shoal svc inspect %[1]s', and deploy again", u.Name)
+		err = u.changed()
 	}
 	if u.err = err; err != nil {
 		return
@@ -141,6 +141,20 @@ func (u *unit) observe(s *shoalv1.Service, tasks []*shoalv1.Task, timeout time.D
 		u.failed = time.Now()
 	}
 	u.err = u.overdue(sp, r, timeout)
+}
+
+// recheck fails a unit that was done, if its version is taken away while the rollout waits for other units.
+func (u *unit) recheck(s *shoalv1.Service) {
+	switch {
+	case s == nil:
+		u.err = fmt.Errorf("service %s was removed in the meantime", u.Name)
+	case s.GetVersion() > u.Service.GetVersion() && !sameTask(s, u.Service):
+		u.err = u.changed()
+	}
+}
+
+func (u *unit) changed() error {
+	return fmt.Errorf("service %s was changed by another command in the meantime: check it with 'shoal svc inspect %[1]s', and deploy again", u.Name)
 }
 
 // sameTask reports whether two states of a service run the same, with whatever registry login.

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // errorsVar chooses how errors are written: "json" for programs, or else for people.
@@ -20,7 +22,7 @@ const errorsVar = "SHOAL_ERRORS"
 // What an error says of the change that a command asked for.
 const (
 	changeNone    = "none"    // it was not made
-	changePending = "pending" // it was made, and is not complete yet
+	changePending = "pending" // it was made, or a part of it, and is not complete
 	changeUnknown = "unknown" // it may or may not have been made
 )
 
@@ -33,6 +35,14 @@ func (e PendingError) Unwrap() error { return e.Err }
 
 // Pending returns a PendingError, formatted as by fmt.Errorf.
 func Pending(format string, args ...any) error { return PendingError{fmt.Errorf(format, args...)} }
+
+// AfterChanges returns err as a PendingError if an earlier step of the command has changed something.
+func AfterChanges(ctx context.Context, err error) error {
+	if rpc.HadEffect(ctx) {
+		return PendingError{err}
+	}
+	return err
+}
 
 // changeOf returns what an error says of the change.
 func changeOf(err error) string {
@@ -54,7 +64,7 @@ func WriteError(w io.Writer, err error) {
 		return
 	}
 	if f, ok := errors.AsType[failures](err); ok {
-		err = errors.Join(f...)
+		err = errors.Join(append(slices.Clip(f), err)...)
 	}
 	line, err := json.Marshal(map[string]string{"error": text, "code": connect.CodeOf(err).String(), "change": changeOf(err)})
 	if err != nil { // not of three strings

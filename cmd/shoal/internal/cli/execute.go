@@ -9,10 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/dockerhints"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // Execute runs a command line, reports its error, and returns the exit status.
 func Execute(ctx context.Context, root *cobra.Command, args []string) int {
+	ctx = rpc.WithEffects(ctx)
 	root.SetArgs(args)
 	errOut := root.ErrOrStderr()
 	err := unknownCommand(root, args)
@@ -25,11 +27,11 @@ func Execute(ctx context.Context, root *cobra.Command, args []string) int {
 	var ee *ExitError
 	if errors.As(err, &ee) {
 		if ee.Err != nil {
-			WriteError(errOut, ee.Err)
+			WriteError(errOut, AfterChanges(ctx, ee.Err))
 		}
 		return ee.Code
 	}
-	WriteError(errOut, err)
+	WriteError(errOut, AfterChanges(ctx, err))
 	return 1
 }
 

@@ -45,6 +45,9 @@ func (c *Env) ForEach(args []string, do func(string) error) error {
 	if errs == nil {
 		return nil
 	}
+	if len(errs) < len(args) {
+		return PendingError{errs}
+	}
 	return errs
 }
 

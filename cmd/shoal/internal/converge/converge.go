@@ -3,19 +3,21 @@ package converge
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/api/client"
 )
 
-// Services waits for one service after the other, unless detach is set.
-func Services(ctx context.Context, c *cli.Env, ss []*shoalv1.Service, detach, quiet bool) error {
+// Replicas waits for one scaled or rebalanced service after the other, unless detach is set.
+func Replicas(ctx context.Context, c *cli.Env, ss []*shoalv1.Service, detach, quiet bool) error {
 	if detach {
 		return nil
 	}
 	for _, s := range ss {
-		if err := Service(ctx, c, s, quiet); err != nil {
+		wait := func(show func(client.Convergence)) error { return c.API().ConvergeReplicas(ctx, s, show) }
+		if err := follow(ctx, c, s, quiet, wait); err != nil {
 			return err
 		}
 	}
@@ -32,6 +34,20 @@ func Service(ctx context.Context, c *cli.Env, s *shoalv1.Service, quiet bool) er
 func WarnOfChange(c *cli.Env, changed *shoalv1.Service) {
 	for _, text := range changed.GetWarnings() {
 		fmt.Fprintf(c.Err, "warning: %s\n", text)
+	}
+}
+
+// WarnOfLost warns of the replicas of a service that may run on, on nodes that are down. It is for commands that don't
+// wait.
+func WarnOfLost(ctx context.Context, c *cli.Env, s *shoalv1.Service) {
+	tasks, _ := c.Tasks(ctx, &shoalv1.ListTasksRequest{Service: s.GetId(), All: true}) // svc ps shows them, too
+	c.Warn(c.API().Unconfirmed(ctx, slices.DeleteFunc(tasks, func(t *shoalv1.Task) bool { return !client.Lost(t) })))
+}
+
+// WarnOfAutoRebalance says that --auto-rebalance doesn't move a service's only replica.
+func WarnOfAutoRebalance(c *cli.Env, sp *shoalv1.ServiceSpec) {
+	if sp.GetAutoRebalance() && sp.GetReplicas() == 1 {
+		fmt.Fprintf(c.Err, "note: --auto-rebalance doesn't move the only replica of %s; 'shoal svc rebalance' can\n", sp.GetName())
 	}
 }
 

@@ -48,9 +48,12 @@ func svcScale(c *cli.Env) *cobra.Command {
 				fmt.Fprintf(c.Out, "%s scaled to %d\n", ch.ref, ch.n)
 				converge.WarnOfChange(c, svc)
 				converge.WarnOfScaling(cmd.Context(), c, svc)
+				if detach {
+					converge.WarnOfLost(cmd.Context(), c, svc)
+				}
 				scaled = append(scaled, svc)
 			}
-			return converge.Services(cmd.Context(), c, scaled, detach, quiet)
+			return converge.Replicas(cmd.Context(), c, scaled, detach, quiet)
 		}}
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "exit immediately instead of waiting for the service to converge")
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
@@ -69,7 +72,12 @@ func svcRm(c *cli.Env) *cobra.Command {
 				if len(found[0].GetSpec().GetRoutes()) > 0 {
 					defer converge.WarnOfDoors(cmd.Context(), c) // it may be an auth service
 				}
-				return c.API().RemoveService(cmd.Context(), found[0].GetId())
+				tasks, _ := c.Tasks(cmd.Context(), &shoalv1.ListTasksRequest{Service: found[0].GetId(), All: true}) // only for the warning
+				if err := c.API().RemoveService(cmd.Context(), found[0].GetId()); err != nil {
+					return err
+				}
+				c.Warn(c.API().Unconfirmed(cmd.Context(), tasks))
+				return nil
 			})
 		}}
 }

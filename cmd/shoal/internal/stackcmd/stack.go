@@ -38,10 +38,14 @@ func stackRm(c *cli.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var errs []error
 			for _, name := range args {
+				tasks, _ := tasksOfStack(cmd.Context(), c, name) // only for the warning
 				err := stack.Delete(cmd.Context(), typed.Of[public.Client](c.API()), name, !detach, func(line string) { fmt.Fprintln(c.Out, line) })
 				if errors.Is(err, stack.ErrNothing) { // as in Docker, that is no failure
 					fmt.Fprintln(c.Err, output.Capital(err.Error()))
 					continue
+				}
+				if err == nil {
+					c.Warn(c.API().Unconfirmed(cmd.Context(), tasks))
 				}
 				if stack.IsPartial(err) {
 					err = cli.PendingError{Err: err}
@@ -118,6 +122,21 @@ func ofStack(ctx context.Context, c *cli.Env, name string) ([]*shoalv1.Service, 
 	return slices.DeleteFunc(all, func(s *shoalv1.Service) bool { return stackOf(s) != name }), err
 }
 
+// tasksOfStack returns the tasks of a stack's services, also those that have ended.
+func tasksOfStack(ctx context.Context, c *cli.Env, name string) ([]*shoalv1.Task, error) {
+	services, err := ofStack(ctx, c, name)
+	if err != nil {
+		return nil, err
+	}
+	if len(services) == 0 {
+		return nil, fmt.Errorf("%w: %s", stack.ErrNothing, name)
+	}
+	all, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{All: true})
+	return slices.DeleteFunc(all, func(t *shoalv1.Task) bool {
+		return !slices.ContainsFunc(services, func(s *shoalv1.Service) bool { return s.GetId() == t.GetService() })
+	}), err
+}
+
 func stackServices(c *cli.Env) *cobra.Command {
 	l := servicecmd.NewListing(c)
 	l.Pick("ID", "NAME", "MODE", "REPLICAS", "IMAGE", "PORTS")
@@ -146,20 +165,10 @@ func stackPs(c *cli.Env) *cobra.Command {
 		Example:           "  shoal stack ps shop\n  shoal stack ps --filter desired-state=running shop",
 		ValidArgsFunction: completeStacks(c),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			services, err := ofStack(cmd.Context(), c, args[0])
+			all, err := tasksOfStack(cmd.Context(), c, args[0])
 			if err != nil {
 				return err
 			}
-			if len(services) == 0 {
-				return fmt.Errorf("%w: %s", stack.ErrNothing, args[0])
-			}
-			all, err := c.Tasks(cmd.Context(), &shoalv1.ListTasksRequest{All: true})
-			if err != nil {
-				return err
-			}
-			all = slices.DeleteFunc(all, func(t *shoalv1.Task) bool {
-				return !slices.ContainsFunc(services, func(s *shoalv1.Service) bool { return s.Id == t.Service })
-			})
 			return l.Show(cmd, all)
 		}}
 	cmd.Flags().BoolVar(&l.NoResolve, "no-resolve", false, "don't map IDs to names in output")

@@ -48,6 +48,9 @@ func awaitRunning(ctx context.Context, c *cli.Env, t *shoalv1.Task, runs func())
 			return err
 		}
 		if t.GetStatus().GetRun() < run {
+			if node := downNode(ctx, c, t); node != "" {
+				return cli.Pending("node %s is down, and has not confirmed the restart of task %s: it restarts the task when it is back", node, t.GetName())
+			}
 			continue // the one before ends
 		}
 		if st == spec.TaskFailed && t.GetSpec().GetRestart() != "" && ranToEnd(t) {
@@ -80,6 +83,18 @@ func awaitRunning(ctx context.Context, c *cli.Env, t *shoalv1.Task, runs func())
 			return nil
 		}
 	}
+}
+
+// downNode returns the name of a lost task's node while that is down, or else "".
+func downNode(ctx context.Context, c *cli.Env, t *shoalv1.Task) string {
+	if !client.Lost(t) {
+		return ""
+	}
+	nodes, _, err := c.API().Nodes(ctx, t.GetNode())
+	if err != nil || nodes[0].GetStatus() != spec.NodeDown {
+		return ""
+	}
+	return nodes[0].GetName()
 }
 
 // ranToEnd reports whether a task's program ran to its own end, even if the kernel killed one of its children.

@@ -22,6 +22,10 @@ func livingTask(ctx context.Context, c *cli.Env, ref, instead string) (*shoalv1.
 	if err != nil {
 		return nil, c.PointTo(ctx, ref, err, "its tasks are REPLICAS")
 	}
+	if client.Lost(t) {
+		return nil, fmt.Errorf("task %s is lost: %s, and has not confirmed its end, so it may still run there: try again when the node is back",
+			t.GetName(), client.Reason(t))
+	}
 	if t.Node == "" || client.Ended(t) {
 		return nil, fmt.Errorf("task %s is not running: it is %s%s", t.Name, t.GetStatus().GetState(), strings.ReplaceAll(instead, "NAME", t.Name))
 	}

@@ -85,6 +85,7 @@ func endTasks(ctx context.Context, c *cli.Env, refs []string, remove bool, how *
 		limit := time.Now().Add(grace + 20*time.Second)
 		watch := c.API().Watch(&shoalv1.WatchRequest{Tasks: []string{t.Id}})
 		defer watch.Close()
+		warned := false
 		for grace < 0 || time.Now().Before(limit) {
 			now, err := watch.Next(ctx)
 			if client.IsRetryable(err) && sleep.For(ctx, 200*time.Millisecond) {
@@ -92,6 +93,10 @@ func endTasks(ctx context.Context, c *cli.Env, refs []string, remove bool, how *
 			}
 			if err != nil {
 				return err
+			}
+			if ts := now.GetTasks(); !warned && slices.ContainsFunc(ts, client.Lost) {
+				c.Warn(c.API().Unconfirmed(ctx, ts))
+				warned = true
 			}
 			if ts := now.GetTasks(); len(ts) == 0 || !remove && client.Ended(ts[0]) {
 				if remove {

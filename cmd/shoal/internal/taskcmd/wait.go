@@ -35,6 +35,7 @@ func waitCmd(c *cli.Env) *cobra.Command {
 					errs = append(errs, err)
 					continue
 				}
+				c.Warn(c.API().Unconfirmed(ctx, []*shoalv1.Task{t}))
 				fmt.Fprintln(c.Out, t.GetStatus().GetExitCode())
 			}
 			return errors.Join(errs...)

@@ -108,6 +108,7 @@ type TaskJSON struct {
 	NodeName    string           `json:"node_name"`
 	Faults      []NodeFault      `json:"faults,omitempty"`
 	VolumeNote  string           `json:"volume_note,omitempty"`
+	Held        string           `json:"held,omitempty"`
 	Finding     *findingJSON     `json:"finding,omitempty"`
 	Canary      bool             `json:"canary,omitempty"`
 }
@@ -127,7 +128,7 @@ func ToTaskJSON(t *shoalv1.Task, nodes, nets client.Names) (TaskJSON, error) {
 	v, err := api.ToTask(t)
 	v.Spec.RegistryAuth = "" // it is to be seen nowhere
 	out := TaskJSON{Task: v, Status: taskStatusJSON{v.Status, Instant(v.Status.At)}, Created: Instant(v.Created), NotBefore: Instant(v.NotBefore),
-		NodeName: nodes[v.Node], Faults: NodeFaults(t.Faults), VolumeNote: t.VolumeNote, Finding: toFindingJSON(findings.Of(t)),
+		NodeName: nodes[v.Node], Faults: NodeFaults(t.Faults), VolumeNote: t.VolumeNote, Held: t.GetHeld(), Finding: toFindingJSON(findings.Of(t)),
 		Canary: t.Canary}
 	for _, a := range v.Attachments {
 		out.Attachments = append(out.Attachments, attachmentJSON{a, nets.Of(a.Network)})
