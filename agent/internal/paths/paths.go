@@ -21,6 +21,9 @@ import (
 // there are up to 32 such nodes, after 17 where there are 1,000, and works again
 // after one or two.
 //
+// Load balancers avoid a dead path at once, which is cheap. The leader moves replicas for one, so it is told only after
+// some more misses.
+//
 // A path without traffic is probed less often, until it misses an answer.
 //
 // An echo has to get there and back, as what is sent by a VIP has to: a path of which
@@ -38,6 +41,7 @@ const (
 	pathHurry     = 5 * time.Millisecond   // between looks, while a replica waits for first answers
 	pathVerdicts  = 4 * time.Second        // that a replica waits for them at most
 	pathMisses    = 3                      // in a row, until a path is held for dead
+	pathSure      = 8                      // in a row, until the leader is told, which may recall replicas for that
 	pathAgain     = 200 * time.Millisecond // between probes of a dead path that begins to answer
 	pathDark      = time.Second            // between probes of a dead path, where there are few
 	pathGood      = 2                      // answers in a row, until it is held for well
@@ -90,6 +94,7 @@ type pathPeer struct {
 	need       int // of these, for a dead path to be well
 	dark       bool
 	since      time.Time // of the last change of dark
+	sure       time.Time // when it had been dark for long enough to tell the leader; zero: not yet
 	answered   bool      // ever
 	unmeasured bool      // it was not asked yet
 }
@@ -243,6 +248,9 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 					}
 					x.dark, x.since, changed = true, now, true
 				}
+				if x.dark && x.misses >= pathSure && x.sure.IsZero() {
+					x.sure = now
+				}
 			}
 		}
 		due := well
@@ -251,7 +259,7 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 			continue
 		case x.dark && x.good > 0:
 			due = pathAgain
-		case x.dark:
+		case x.dark && !x.sure.IsZero():
 			due = dead
 		case x.misses > 0, p.worked.Before(p.asked) && len(out) < pathWitnesses:
 			due = 0
@@ -319,7 +327,7 @@ func (p *paths) answer(from netip.Addr, seq uint16, now time.Time) (changed bool
 		if !x.dark {
 			x.misses = 0
 		} else if x.good >= x.need {
-			x.dark, x.misses, x.since, changed = false, 0, now, true
+			x.dark, x.misses, x.since, x.sure, changed = false, 0, now, time.Time{}, true
 		}
 		return changed
 	}
@@ -331,9 +339,13 @@ type darkPath struct {
 	id, name string
 	addr     netip.Addr
 	since    time.Time
+	sure     time.Time // see pathPeer
 	first    time.Time // see pathPeer
 	answered bool
 }
+
+// unsure reports whether the loss may still be a short one, as between overloaded machines.
+func (d darkPath) unsure() bool { return d.sure.IsZero() }
 
 // dark lists them, by ID, and tells how many nodes are probed.
 func (p *paths) dark() (out []darkPath, probed int) {
@@ -341,7 +353,7 @@ func (p *paths) dark() (out []darkPath, probed int) {
 	defer p.mu.Unlock()
 	for id, x := range p.peers {
 		if x.dark {
-			out = append(out, darkPath{id, x.name, x.addr, x.since, x.first, x.answered})
+			out = append(out, darkPath{id, x.name, x.addr, x.since, x.sure, x.first, x.answered})
 		}
 	}
 	slices.SortFunc(out, func(a, b darkPath) int { return strings.Compare(a.id, b.id) })

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/node/identity"
+	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -233,4 +236,46 @@ func TestSettledNeedsAFreshAnswer(t *testing.T) {
 	if s.run(2*time.Second, pathTick); !s.p.settled(since) {
 		t.Error("not settled, though all paths are dead")
 	}
+}
+
+// TestShortLossIsNotReported: this node's load balancers avoid a dead path at once. The leader recalls replicas for one,
+// so it hears only of a loss that lasts.
+func TestShortLossIsNotReported(t *testing.T) {
+	s := newPathSim(t, 2)
+	w := &Watcher{paths: s.p, cfg: Config{View: func() *spec.View { return pathView(2) },
+		Self: func() identity.Identity { return identity.Identity{} }, Failed: func() []reconcile.ObjectStatus { return nil }}}
+	reported := func() []string {
+		var req shoalv1.ReportRequest
+		w.Report(&req)
+		return req.DarkPeers
+	}
+	watch := func(d time.Duration) {
+		t.Helper()
+		for range d / pathTick {
+			s.run(pathTick, pathTick)
+			if got := reported(); len(got) > 0 {
+				t.Fatalf("the leader hears that %v are unreachable", got)
+			}
+		}
+	}
+	lose := func(all bool) { s.loses = func(netip.Addr) bool { return all } }
+	for range 3 {
+		watch(10 * time.Second)
+		lose(true)
+		for len(s.dark()) < 2 {
+			watch(pathTick)
+		}
+		watch(time.Second)
+		lose(false)
+	}
+	watch(time.Minute)
+	s.want("after the short losses")
+	lose(true)
+	s.run(5*time.Second, pathTick)
+	if got := reported(); len(got) != 2 {
+		t.Errorf("after 5 s without an answer, the leader hears of %v", got)
+	}
+	lose(false)
+	s.run(2*time.Second, pathTick)
+	watch(time.Second)
 }

@@ -59,7 +59,7 @@ func TestANewEncryptedPathIsReportedLate(t *testing.T) {
 		encrypted bool
 		silent    time.Duration
 		want      []string
-	}{{false, 3 * time.Second, []string{"b", "c"}}, {true, 6 * time.Second, nil}, {true, 10 * time.Second, []string{"b", "c"}}} {
+	}{{false, 5 * time.Second, []string{"b", "c"}}, {true, 6 * time.Second, nil}, {true, 10 * time.Second, []string{"b", "c"}}} {
 		w := partnered(c.encrypted)
 		for ago := c.silent; ago >= 0; ago -= pathTick {
 			w.paths.tick(time.Now().Add(-ago))

@@ -85,6 +85,7 @@ func (w *Watcher) Follow(v *spec.View) {
 func (w *Watcher) Probed(ctx context.Context) error {
 	w.awaitHandshakes(ctx)
 	w.awaitEchoes(ctx)
+	w.awaitCertainty(ctx)
 	for pause := 4 * pathHurry; w.undecided(); pause = min(2*pause, pathIdle) {
 		if w.cfg.Reread(); !sleep.For(ctx, pause) {
 			break
@@ -103,8 +104,18 @@ func (w *Watcher) awaitEchoes(ctx context.Context) {
 	wake.Up(w.hurry)
 	for sleep.For(ctx, pathHurry) && !w.paths.settled(since) {
 	}
-	if dark, _ := w.paths.dark(); slices.ContainsFunc(dark, func(d darkPath) bool { return time.Since(d.since) < pathDark }) {
-		sleep.For(ctx, pathDark) // the other ends find out a little later
+}
+
+// awaitCertainty waits until each dead path works again, or the next report has it. The other ends find out a little
+// later, so it waits for them, too.
+func (w *Watcher) awaitCertainty(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, pathVerdicts)
+	defer cancel()
+	open := func() bool {
+		dark, _ := w.paths.dark()
+		return slices.ContainsFunc(dark, func(d darkPath) bool { return d.unsure() || time.Since(d.sure) < pathDark })
+	}
+	for open() && sleep.For(ctx, pathTick) {
 	}
 }
 
@@ -113,7 +124,7 @@ func (w *Watcher) Report(req *shoalv1.ReportRequest) {
 	v := w.cfg.View()
 	req.Broken = append(req.Broken, w.broken.update(v, w.cfg.Failed(), w.tunnels.fail(v, tunnelPatience), time.Now())...)
 	dark, _ := w.paths.dark()
-	dark = slices.DeleteFunc(dark, w.shakesHands)
+	dark = slices.DeleteFunc(dark, func(d darkPath) bool { return d.unsure() || w.shakesHands(d) })
 	if len(dark) > 0 {
 		req.Broken = append(req.Broken, noVXLAN(w.cfg.Failed())...)
 	}
