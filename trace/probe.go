@@ -43,7 +43,7 @@ func (c Cluster) probe(ctx context.Context, l leg) *findings.Finding {
 	if !known && !l.encrypted && c.unreached(l.from, l.to) {
 		f = findings.Blocked(c.nodeName(l.from), c.nodeName(l.to), "VXLAN, by default 4789/udp")
 	}
-	if f.GetKind() == findings.Path && slices.ContainsFunc(c.Nodes, func(n *shoalv1.NodeInfo) bool { return n.GetMesh() != nil }) {
+	if (f.GetKind() == findings.Path || f.GetKind() == findings.Gossip) && slices.ContainsFunc(c.Nodes, func(n *shoalv1.NodeInfo) bool { return n.GetMesh() != nil }) {
 		f.Hint = findings.OpenMesh
 	}
 	if f != nil && f.Kind != findings.Offload {
@@ -118,15 +118,22 @@ func (c Cluster) lose(p *Path, l leg, req *shoalv1.TraceRequest, f *findings.Fin
 	p.Steps = append(p.Steps, Step{Node: c.nodeName(l.from), Where: "host", At: "probe", Text: "no answer from " + c.nodeName(l.to)})
 }
 
-// avoided warns of a replica of a service that the load balancer of a node skips, because the path to it is blocked.
+// avoided warns of a replica of a service that the load balancer of a node skips, because the path to it, or
+// gossip, is blocked.
 func (c Cluster) avoided(ctx context.Context, r *Result, node, service string) {
-	for _, t := range c.running(service) {
-		if !c.unreached(node, t.Node) || slices.ContainsFunc(r.Paths, func(p Path) bool { return p.To == shortName(t) }) {
+	skipped := slices.DeleteFunc(c.running(service), func(t *shoalv1.Task) bool {
+		return slices.ContainsFunc(r.Paths, func(p Path) bool { return p.To == shortName(t) })
+	})
+	for _, t := range skipped {
+		if !c.unreached(node, t.Node) {
 			continue
 		}
 		if f := c.probe(ctx, leg{from: node, to: t.Node}); f.GetKind() == findings.Path {
 			r.Warning, r.Hint = fmt.Sprintf("%s gets no connections from %s: %s", shortName(t), c.nodeName(node), f.Message), f.Hint
 			return
 		}
+	}
+	if u := c.unheardOf(ctx, node, skipped); u != nil && u.cause.Code == cause.GossipBlocked {
+		r.Warning, r.Hint = fmt.Sprintf("%s gets no connections from %s: %s", u.task, c.nodeName(node), u.why), u.hint
 	}
 }

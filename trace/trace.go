@@ -338,6 +338,10 @@ func (c Cluster) from(ctx context.Context, res Result, src end, name string, por
 			found.label, found.svc, found.task = dst.label, dst.svc, nil
 		}
 		dst, ok = found, true
+	case ok && answer != nil:
+		if r := c.unresolved(ctx, res, src, dst); r != nil {
+			return r, nil
+		}
 	case !ok && answer != nil && c.aliased(name, src.task) != "":
 		return res.no("connect it to that network with 'shoal net connect', or add the alias to a network that both share",
 			"%s doesn't resolve: it is an alias of %s only on a network that %s isn't on", name, c.aliased(name, src.task), src.label), nil
@@ -606,6 +610,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 			}
 			p.Verdict = fmt.Sprintf("%s at %s: %s", resp.End, node, resp.Reason)
 			c.explain(&p, node, req, resp)
+			c.explainUnheard(ctx, &p, on, resp)
 			return p, nil
 		}
 		next := &shoalv1.TraceRequest{Protocol: req.Protocol, Src: resp.Src, SrcPort: resp.SrcPort, Dst: resp.Dst, DstPort: resp.DstPort, Pick: req.Pick, Tunnel: resp.Tunnel, Outside: resp.Tunnel == nil}

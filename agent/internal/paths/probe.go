@@ -23,6 +23,9 @@ func (w *Watcher) Probe(ctx context.Context, node string, encrypted bool) *findi
 	}
 	id := w.cfg.Self()
 	self, other := fmt.Sprintf("%s (%s)", id.Name, id.DataPath()), fmt.Sprintf("%s (%s)", p.Name, p.Addr)
+	if !p.Routed() { // so no probe would get there
+		return findings.NoGossip(self, other, p.GossipPort)
+	}
 	// Echoes pass WireGuard only if all networks do. Otherwise they say nothing about its ports.
 	beside := encrypted && !w.encrypted()
 	if beside && slices.ContainsFunc(w.Unheard(), func(a netip.Addr) bool {
@@ -41,6 +44,8 @@ func (w *Watcher) Probe(ctx context.Context, node string, encrypted bool) *findi
 		return findings.Blocked(self, other, w.pathPort())
 	case p.Dark && !beside: // doctor goes by the regular probes
 		return findings.Lossy(self, other, w.pathPort())
+	case p.Away:
+		return findings.NoGossip(self, other, p.GossipPort)
 	case len(sizes) > 0 && sizes[0].Status != "ok":
 		return &findings.Finding{Kind: findings.MTU, Message: sizes[0].Message, Hint: sizes[0].Hint}
 	case encrypted || len(tried) == 0:
