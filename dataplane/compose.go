@@ -249,7 +249,7 @@ func peers(in inputs, partners []*spec.Node) []spec.Peer {
 				p.Addr = n.DataPathAddr
 			}
 			if h, ok := heard[n.ID]; ok {
-				p.Liveness, p.MTU, p.Answers, p.Away = h.Liveness, h.MTU, h.Answers, h.Away
+				p.Liveness, p.MTU, p.Answers, p.Away, p.Silent = h.Liveness, h.MTU, h.Answers, h.Away, h.Silent
 			}
 			out = append(out, p)
 		}

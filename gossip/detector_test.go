@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -149,4 +150,33 @@ func TestLateRoundIsExcusedOnce(t *testing.T) {
 			t.Errorf("a silent node is %s after many late rounds, want suspect", got)
 		}
 	})
+}
+
+// TestSilentMachine: a Snapshot tells within a second that a machine has gone, and never says so of one that has only
+// lost its agent.
+func TestSilentMachine(t *testing.T) {
+	for _, there := range []bool{false, true} {
+		inVirtualTime(t, func(t *testing.T) {
+			c := newCluster(t, Tuning{})
+			c.present = func(ctx context.Context, _ netip.AddrPort) bool {
+				if !there {
+					<-ctx.Done()
+				}
+				return there
+			}
+			var silent atomic.Int64
+			c.startAll(3, func(n *node) {
+				if n.i == 1 && slices.ContainsFunc(n.Snapshot().Members, func(m Member) bool { return m.Silent }) {
+					silent.CompareAndSwap(0, time.Now().UnixNano())
+				}
+			})
+			c.eventually(10*time.Second, "the cluster forms", c.agreed)
+			c.kill(3)
+			killed := time.Now()
+			time.Sleep(30 * time.Second)
+			if at := silent.Load(); (at == 0) != there || time.Unix(0, at).Sub(killed) > time.Second {
+				t.Errorf("the machine answers: %t; it is silent: %t, after %s", there, at != 0, time.Unix(0, at).Sub(killed))
+			}
+		})
+	}
 }

@@ -492,7 +492,8 @@ func (g *Gossip) build() *Snapshot {
 		}
 		out := Member{
 			Peer: spec.Peer{ID: id, Name: info.Name, Number: info.Number, Addr: m.addr.Addr(), Liveness: m.life.Liveness(),
-				ControlPort: info.ControlPort, GossipPort: int(m.addr.Port()), MTU: m.path.mtu, Answers: m.path.answers, Away: m.life.State() == life.Away},
+				ControlPort: info.ControlPort, GossipPort: int(m.addr.Port()), MTU: m.path.mtu, Answers: m.path.answers,
+				Away: m.life.State() == life.Away, Silent: m.life.Vanished()},
 			Role: info.Role,
 		}
 		if r := g.recs[id]; r != nil {

@@ -14,11 +14,14 @@ import (
 // tell gives an event to a member's verdict, and makes a change known. It starts the looks that the verdict orders, and
 // returns the other orders. Under mu.
 func (d *detector) tell(id string, m *member, e life.Event) life.Orders {
-	g, now, was := d.g, time.Now(), m.life.State()
+	g, now, was, vanished := d.g, time.Now(), m.life.State(), m.life.Vanished()
 	var orders life.Orders
 	m.life, orders = m.life.Take(e, now, d.limits(id, m, now))
 	if orders.Look {
 		g.spawn(func(ctx context.Context) { d.lookLoop(ctx, id, m) })
+	}
+	if m.life.Vanished() != vanished {
+		g.bump()
 	}
 	is := m.life.State()
 	if is == was {

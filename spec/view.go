@@ -40,6 +40,8 @@ type Peer struct {
 	// begun, and what they begin by what their kernel knows, is answered, though nothing
 	// is sent to them by a VIP or a name. Not gossiped.
 	Away bool
+	// Silent is set while the peer is suspect, and its machine doesn't answer either. Not gossiped.
+	Silent bool
 	// Dark: it does not answer those of this node, by the data path, though it
 	// should: what VXLAN carries there or back is lost. Not gossiped.
 	Dark bool

@@ -66,7 +66,7 @@ func (Target) Same(a, b State) bool {
 		claims := !a.Complete || len(x.Orphans) > 0 || len(y.Orphans) > 0
 		return x.Is(y) && x.Absent == y.Absent && x.Fault == y.Fault && slices.Equal(x.Locals, y.Locals) &&
 			maps.EqualFunc(x.Routed, y.Routed, slices.Equal) &&
-			slices.Equal(x.Orphans, y.Orphans) && (!claims || slices.Equal(x.Claimed, y.Claimed)) &&
+			slices.Equal(x.Stranded, y.Stranded) && slices.Equal(x.Orphans, y.Orphans) && (!claims || slices.Equal(x.Claimed, y.Claimed)) &&
 			(sorted.Same(x.Servers, y.Servers) || slices.EqualFunc(x.Servers, y.Servers, Server.same))
 	})
 }

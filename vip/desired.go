@@ -42,6 +42,8 @@ type Network struct {
 
 	// Absent (observed only): the namespace does not exist.
 	Absent bool
+	// Stranded (observed only) are the lost backends that may still have UDP flows. See [MoveFlows].
+	Stranded []Way
 	// Fault (observed only) says what is wrong with the part that all servers
 	// of the namespace share; empty when it is as it should be.
 	Fault string
@@ -55,6 +57,8 @@ type Server struct {
 	Service, Name string
 	Policy        Policy
 	Backends      []Backend // by address
+	// Lost (wanted only) are the addresses, in order, of the backends without weight that get no packets any more.
+	Lost []netip.Addr
 
 	// Addressed (observed only): the VIP is an address of lo, and ours.
 	Addressed bool
@@ -75,7 +79,7 @@ type Backend struct {
 
 func (s Server) same(o Server) bool {
 	return s.VIP == o.VIP && s.Mark == o.Mark && s.Service == o.Service && s.Name == o.Name && s.Addressed == o.Addressed && s.Open == o.Open && s.Fault == o.Fault && s.Stale == o.Stale &&
-		s.Policy == o.Policy && sameBackends(s.Backends, o.Backends)
+		s.Policy == o.Policy && sameBackends(s.Backends, o.Backends) && slices.Equal(s.Lost, o.Lost)
 }
 
 // sameBackends doesn't read lists that are shared. Among thousands of servers, each read is a cache miss.
@@ -180,7 +184,7 @@ const Reads = spec.ChangedSelf | spec.ChangedPeers | spec.ChangedNetworks | spec
 //   - active, on an alive node: takes connections;
 //   - active, on a suspected node (or one that is not known yet): weight 0 if
 //     the VIP has a backend of the first kind, else it takes connections;
-//   - active, on a node that this one does not reach by the data path: weight 0 if
+//   - active, on a node that this one does not reach by the data path, or whose machine is silent: weight 0 if
 //     the VIP has a backend of the first two kinds, else it takes connections;
 //   - draining: weight 0;
 //   - starting, or on a dead node: not a backend.
@@ -248,7 +252,7 @@ func desiredNetwork(v indexed, n spec.Network, only *part) Network {
 			w = drains
 		case e.Node == v.Self:
 			w = takes
-		case p.Dark:
+		case outOfReach(p):
 			w = unreached
 		case known && p.Liveness == spec.PeerAlive:
 			w = takes
@@ -304,8 +308,9 @@ func desiredNetwork(v indexed, n spec.Network, only *part) Network {
 			if !ok || n.IsGateway(a) || holder(services, n.ID, a) != s || slices.Contains(vips[:i], a) {
 				continue
 			}
+			backends := choose.backends(s, wills[s.ID], a.Is4())
 			out.Servers = append(out.Servers, Server{VIP: a, Mark: mark, Service: s.ID, Name: s.Spec.Name,
-				Policy: policyOf(s.Spec.Balance), Backends: choose.backends(s, wills[s.ID], a.Is4())})
+				Policy: policyOf(s.Spec.Balance), Backends: backends, Lost: wills[s.ID].lost(v.View, backends)})
 		}
 	}
 	slices.SortFunc(out.Servers, func(a, b Server) int { return a.VIP.Compare(b.VIP) })

@@ -230,6 +230,9 @@ func diffNetwork(w, h Network, complete bool) []reconcile.Op {
 			ops = append(ops, SetServer{Network: hdr, Want: s, Have: hs})
 		}
 	}
+	if len(h.Stranded) > 0 {
+		ops = append(ops, MoveFlows{Network: hdr, Ways: h.Stranded})
+	}
 	return append(ops, last...)
 }
 

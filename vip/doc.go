@@ -34,7 +34,7 @@
 // timer and no side list here, and the "now" that [Diff] is given has nothing
 // to decide. Backends on a node that gossip only suspects get weight 0 as long
 // as another backend remains, and stay where none does: a VIP is never emptied
-// on gossip alone.
+// on gossip alone. If such a node's machine is silent too, its UDP flows move ([MoveFlows]).
 //
 // Which backend gets which connection is round robin, for each VIP by itself,
 // from a random one on. A service can have another [Policy].

@@ -37,6 +37,7 @@
 // A VIP's element in map marks lets new connections in. It is there while a backend has a weight. Without it they are
 // refused at once. A removed backend stays in set leaving until its entries in conntrack are deleted. The next
 // packet of such a connection goes to another backend (vs.sloppy_tcp), which resets it. A UDP flow continues there.
+// A lost backend (vip.Server.Lost) is in set leaving, too, but conntrack keeps its TCP connections.
 //
 // # moby/ipvs
 //

@@ -102,8 +102,9 @@ func concerns(e nl.Event) (netip.Addr, bool) {
 type server struct {
 	vip.Server
 	service  bool
-	elem     uint32    // mark that new connections get; 0: none
-	services []service // one for each scheduler
+	elem     uint32       // mark that new connections get; 0: none
+	services []service    // one for each scheduler
+	leaving  []netip.Addr // its backends in set leaving
 }
 
 func markOf(n vip.Network, a netip.Addr) uint32 {
@@ -158,6 +159,7 @@ func observe(w vip.Network, scope kern.Scope, h *vip.Network) error {
 	for _, s := range found {
 		x, _ := w.Server(s.VIP)
 		s.judge(x)
+		s.judgeLeaving(x)
 		slices.SortFunc(s.Backends, func(a, b vip.Backend) int { return a.Addr.Compare(b.Addr) })
 		switch {
 		case s.Fault != "":
@@ -236,8 +238,9 @@ func observeFamily(w vip.Network, f kern.Family, scope kern.Scope, h *vip.Networ
 		s.Open, s.elem = true, binary.NativeEndian.Uint32(e.Val)
 	}
 	for _, e := range sets[kern.SetLeaving] {
-		if v, _, ok := kern.Pair(e.Key, f); ok {
-			get(v).Stale = true
+		if v, b, ok := kern.Pair(e.Key, f); ok {
+			s := get(v)
+			s.leaving = append(s.leaving, b)
 		}
 	}
 	kern.ReadHairpins(sets[kern.SetHairpin], f, h)
@@ -437,6 +440,8 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) error {
 		return err
 	case vip.SetServer, vip.DelServer:
 		return d.ApplyAll(ctx, []reconcile.Op{op})[0]
+	case vip.MoveFlows:
+		return d.reader.MoveFlows(op)
 	}
 	return fmt.Errorf("%s: unknown operation %T", op.Object(), op)
 }
@@ -665,6 +670,10 @@ func setService(h *ipvs.Handle, f kern.Family, w vip.Server, removed func(netip.
 		delete(left, b.Addr)
 	}
 	for _, a := range w.Drains() {
+		if slices.Contains(w.Lost, a) {
+			removed(a)
+			continue // it is deleted below, if IPVS has it
+		}
 		b := vip.Backend{Addr: a}
 		d := left[b.Addr]
 		delete(left, b.Addr)

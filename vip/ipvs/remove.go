@@ -12,8 +12,23 @@ import (
 	"github.com/shoalnet/shoal/vip/internal/kern"
 )
 
+// judgeLeaving compares a VIP's part of set leaving with what is wanted. A lost backend belongs there, and not into IPVS,
+// whose own entry of a UDP flow would lead the flow back to it.
+func (s *server) judgeLeaving(want vip.Server) {
+	for _, b := range s.Backends {
+		s.Stale = s.Stale || slices.Contains(want.Lost, b.Addr)
+	}
+	for _, a := range s.leaving {
+		if _, has := s.Backend(a); !has && slices.Contains(want.Lost, a) {
+			s.Backends = append(s.Backends, vip.Backend{Addr: a})
+		} else {
+			s.Stale = true
+		}
+	}
+}
+
 // dropLeaving ends the connections of the backends in set leaving, for the VIPs of ops. IPVS must have none of these
-// backends any more. One that is wanted again keeps its connections.
+// backends any more. One that is wanted again keeps its connections. A lost one does too, and stays in the set.
 func dropLeaving(f kern.Family, ops []vip.SetServer) error {
 	leaving, err := kern.Elems(f, kern.SetLeaving)
 	if err != nil {
@@ -27,7 +42,7 @@ func dropLeaving(f kern.Family, ops []vip.SetServer) error {
 	t := kern.Begin(f)
 	for _, e := range leaving {
 		v, b, _ := kern.Pair(e.Key, f)
-		if s, ok := wanted[v]; ok {
+		if s, ok := wanted[v]; ok && !slices.Contains(s.Lost, b) {
 			t.DelElems(kern.SetLeaving, nft.Key(e.Key))
 			if _, again := s.Backend(b); !again {
 				gone = append(gone, kern.Way{VIP: v, Backend: b})

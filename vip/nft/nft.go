@@ -311,6 +311,8 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) error {
 		return d.ApplyAll(ctx, []reconcile.Op{op})[0]
 	case vip.DelServer:
 		return d.ApplyAll(ctx, []reconcile.Op{op})[0]
+	case vip.MoveFlows:
+		return d.reader.MoveFlows(op)
 	}
 	return fmt.Errorf("%s: unknown operation %T", op.Object(), op)
 }

@@ -328,6 +328,7 @@ func runTraffic(t *testing.T, h Harness) {
 		{"drain", 4, testDrain, false},
 		{"abrupt", 4, testAbrupt, true},
 		{"udp", 4, testUDP, false},
+		{"silent_node", 3, testSilentNode, true},
 		{"flips", 4, testFlips, false},
 		{"no_gap", 4, testNoGap, false},
 		{"one_source_port", 2, testOnePort, true},

@@ -90,6 +90,7 @@ func (h *history) step(e Event) string {
 		{"a node is away only when its time is over", died && s == Away && !h.now.After(was.until)},
 		{"only the node itself comes back to life", was.State() != Gone && was.Liveness() != spec.PeerAlive && v.Liveness() == spec.PeerAlive &&
 			e != Answer && e != Join && e != Update && e != EnterRing},
+		{"a node has vanished only while it is suspect, and its machine misses looks", v.Vanished() && (v.Liveness() != spec.PeerSuspect || e == Seen)},
 		{"one loop looks at a machine", o.Look && h.looks},
 		{"somebody looks at the machine of a node without an agent", (s == Orphaned || s == Away) && !v.Looking()},
 		{"nobody looks without a way to", v.Looking() && h.l.Looks == 0},

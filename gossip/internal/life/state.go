@@ -92,6 +92,9 @@ func (v Verdict) Listed() bool { return v.state.listed() }
 // Silent reports whether the node's agent has stopped answering.
 func (v Verdict) Silent() bool { return v.state == Suspect || v.state <= Failing }
 
+// Vanished reports whether the node is suspect, and its machine has missed the last look, too.
+func (v Verdict) Vanished() bool { return v.Reachable() && v.Silent() && v.looking && v.unseen > 0 }
+
 // Left reports whether the node itself has said that it leaves.
 func (v Verdict) Left() bool { return v.absent&left != 0 }
 

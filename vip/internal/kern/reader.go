@@ -33,7 +33,8 @@ type Reader struct {
 	// Lost, if set, quickly reports whether the namespace lacks servers that were read. All are then read at once.
 	Lost func(have vip.Network) (bool, error)
 
-	read map[string]*reading // by namespace
+	read  map[string]*reading         // by namespace
+	moved map[string]map[vip.Way]bool // by namespace: the lost backends whose UDP flows were moved
 }
 
 // reading is what was last read of a namespace.
@@ -68,10 +69,13 @@ func (d *Reader) Observe(ctx context.Context, want vip.State) (vip.State, error)
 			h = vip.Network{ID: w.ID, Name: w.Name, Namespace: w.Namespace, Absent: true}
 		case err != nil:
 			return out, fmt.Errorf("network %s: %w", w.Name, err)
+		default:
+			h.Stranded = d.stranded(w, h)
 		}
 		out.Networks = append(out.Networks, h)
 	}
 	maps.DeleteFunc(d.read, func(ns string, _ *reading) bool { return !known[ns] })
+	maps.DeleteFunc(d.moved, func(ns string, _ map[vip.Way]bool) bool { return !known[ns] })
 	return out, nil
 }
 
@@ -195,7 +199,7 @@ func (d *Reader) scope(w vip.Network, r *reading, stamp nl.Stamp, now time.Time)
 		sorted.Pairs(w.Servers, r.want, byVIP, func(is, was *vip.Server) {
 			if is == nil {
 				add(was.VIP)
-			} else if was == nil || is.Policy != was.Policy || !slices.Equal(is.Backends, was.Backends) {
+			} else if was == nil || is.Policy != was.Policy || !slices.Equal(is.Backends, was.Backends) || !slices.Equal(is.Lost, was.Lost) {
 				add(is.VIP)
 			}
 		})
