@@ -52,7 +52,7 @@ func (a *app) quickVersion() *version {
 	return &version{name: fmt.Sprintf("%s-v%d", a.name, a.made), monitor: time.Second, order: "start-first", action: "pause"}
 }
 
-// randomVersion returns a version with any policy. If it is made to crash, it does so at any time of its update, or after it.
+// randomVersion returns a sound version with any policy.
 func (a *app) randomVersion() *version {
 	v := a.quickVersion()
 	v.monitor = oneOf(a.rng, time.Second, 2*time.Second, 4*time.Second)
@@ -60,8 +60,20 @@ func (a *app) randomVersion() *version {
 	v.parallelism = oneOf(a.rng, 1, 2, 2, 0)
 	v.order = oneOf(a.rng, "start-first", "start-first", "stop-first")
 	v.action = oneOf(a.rng, "rollback", "rollback", "pause")
-	v.after = time.Duration(a.rng.Int64N(int64(v.monitor + v.delay + time.Second))).Truncate(250 * time.Millisecond)
 	return v
+}
+
+// spoil makes a version crash: within the monitor period, within the delay that follows, or later.
+func (a *app) spoil(v *version) {
+	from, span := time.Duration(0), v.monitor
+	switch a.rng.IntN(5) {
+	case 0, 1:
+		v.delay = 8 * time.Second
+		from, span = v.monitor, v.delay-v.monitor
+	case 2:
+		from, span = v.monitor+v.delay, 10*time.Second
+	}
+	v.crashes, v.after = true, from+time.Duration(a.rng.Int64N(int64(span))).Truncate(250*time.Millisecond)
 }
 
 // timers returns how long the policy's timers can make an update and its rollback take.

@@ -153,7 +153,9 @@ func (r *deploys) overlap(ctx context.Context, a *app) {
 		replicas = 2 + a.rng.IntN(3)
 	}
 	v := a.randomVersion()
-	v.crashes = r.allows(crashes) && a.rng.IntN(5) < 3
+	if r.allows(crashes) && a.rng.IntN(5) < 3 {
+		a.spoil(v)
+	}
 	p := pair{old: a.sound, before: a.claim, first: r.deploy(a, v, replicas, a.rng.IntN(2) == 0), second: r.second(a)}
 	pause := time.Duration(a.rng.Int64N(int64(v.monitor + 2*time.Second)))
 	a.known, a.sound = false, nil

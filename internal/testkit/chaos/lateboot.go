@@ -58,7 +58,6 @@ func (w *world) lateBoot(ctx context.Context) (*fault, error) {
 // run a completed job again. bootAlone returns the nodes that are off afterwards.
 func (r *deploys) bootAlone(ctx context.Context, n, job string, size int) (off []string) {
 	w := r.w
-	r.settleAll(ctx)
 	err := until(ctx, scaled(quietTime), func() error {
 		done := slices.DeleteFunc(r.runs(job), func(run observer.Run) bool { return !run.Done || time.Since(run.Last) < scaled(time.Second) })
 		if len(done) < size {
@@ -83,7 +82,7 @@ func (r *deploys) bootAlone(ctx context.Context, n, job string, size int) (off [
 	if !r.verdict(ctx, errors.Join(w.lab.PowerCut(ctx, off...), w.lab.Start(ctx, n)), "boot %s", n) {
 		return off
 	}
-	r.recheck(ctx, 5*time.Second+scaled(10*time.Second), n+" has booted without a leader")
+	r.recheck(ctx, 12*time.Second+scaled(3*time.Second), n+" has booted without a leader")
 	if runs := r.runs(job); len(runs) > before {
 		r.problem("%s has booted without a leader. The job had completed, but %s has started again", n, runs[before].Host)
 	}
