@@ -131,7 +131,8 @@ type world struct {
 
 	captures map[string]*capture // by namespace
 
-	deploys *deploys // the round, if it is one of deploys
+	deploys *deploys       // the round, if it is one of deploys
+	met     map[string]int // how many such rounds each fault has had
 }
 
 // Run does it. The error is for what kept it from being done, like a lab that does
@@ -163,7 +164,8 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 			return Report{}, fmt.Errorf("fault %q needs rounds of deploys: ask for these, or run for %s or more", name, disasterAfter)
 		}
 	}
-	w := &world{o: o, captures: map[string]*capture{}, logs: map[string]int64{}, storeless: map[string]bool{}, disasters: map[string]bool{}, began: time.Now()}
+	w := &world{o: o, captures: map[string]*capture{}, logs: map[string]int64{}, storeless: map[string]bool{}, disasters: map[string]bool{}, began: time.Now(),
+		met: map[string]int{}}
 	w.say("seed %d, %s, %d nodes", o.Seed, o.Duration, o.Nodes)
 	if err := w.up(ctx); err != nil {
 		return w.Report, err

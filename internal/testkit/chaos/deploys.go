@@ -186,7 +186,11 @@ func (r *deploys) withFault(ctx context.Context) {
 		<-r.play(ctx, faultTime)
 		return
 	}
+	// A round has only one fault, so none comes again before all have come.
+	rarest := slices.MinFunc(kinds, func(a, b kind) int { return w.met[a.name] - w.met[b.name] })
+	kinds = slices.DeleteFunc(kinds, func(k kind) bool { return w.met[k.name] > w.met[rarest.name] })
 	k, head := pick(w, kinds), time.Duration(w.rng.IntN(2)*w.rng.IntN(5000))*time.Millisecond
+	w.met[k.name]++
 	var played <-chan struct{}
 	if head > 0 {
 		played = r.play(ctx, head+faultTime)
