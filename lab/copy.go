@@ -89,7 +89,21 @@ func copyData(ctx context.Context, from, to *Node) error {
 	if out, err := exec.CommandContext(ctx, "cp", "-ax", from.DataDir(), to.DataDir()).CombinedOutput(); err != nil {
 		return fmt.Errorf("cp: %w: %s", err, strings.TrimSpace(string(out)))
 	}
-	return nil
+	return renameInTasks(from, to)
+}
+
+// renameInTasks gives the copied records of tasks the copy's names for namespaces, control groups and directories. The
+// nodes of a lab share these lists, so the copy would otherwise remove what belongs to the original's tasks.
+func renameInTasks(from, to *Node) error {
+	names := strings.NewReplacer(from.Netns+"-", to.Netns+"-", from.Netns+"/", to.Netns+"/", from.Dir+"/", to.Dir+"/")
+	records, err := filepath.Glob(filepath.Join(to.DataDir(), "tasks", "*", "task.json"))
+	for _, file := range records {
+		text, unread := os.ReadFile(file)
+		if unread == nil {
+			err = errors.Join(err, os.WriteFile(file, []byte(names.Replace(string(text))), 0o600))
+		}
+	}
+	return err
 }
 
 func copyMAC(from, to *Node) error {

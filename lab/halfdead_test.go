@@ -105,6 +105,9 @@ func TestCopy(t *testing.T) {
 	l := fakeLab(t, Options{})
 	original := &l.NodeList[1]
 	must(t, os.WriteFile(filepath.Join(original.DataDir(), "file"), []byte("kept"), 0o600))
+	const record = "tasks/id/task.json"
+	must(t, os.MkdirAll(filepath.Dir(filepath.Join(original.DataDir(), record)), 0o700))
+	must(t, os.WriteFile(filepath.Join(original.DataDir(), record), []byte(original.Netns+"-task-id"), 0o600))
 	from := listen(t, l, 1, 7000)
 	for _, addr := range []netip.Addr{netip.MustParseAddr("172.30.0.99"), {}} {
 		must(t, l.Link("node2", addr.IsValid()))
@@ -112,6 +115,9 @@ func TestCopy(t *testing.T) {
 		must(t, err)
 		if b, err := os.ReadFile(filepath.Join(c.DataDir(), "file")); string(b) != "kept" {
 			t.Errorf("the copy's file has %q: %v", b, err)
+		}
+		if b, err := os.ReadFile(filepath.Join(c.DataDir(), record)); string(b) != c.Netns+"-task-id" {
+			t.Errorf("the copy's task has the namespace %q: %v", b, err)
 		}
 		if !original.Running() || !c.Running() || !slices.Contains(proc.Args(c.PID), "node2") || (c.Addr == original.Addr) == addr.IsValid() {
 			t.Errorf("the original is %+v, and the copy %+v with the arguments %v", *original, c, proc.Args(c.PID))
