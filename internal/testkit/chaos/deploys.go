@@ -38,16 +38,24 @@ type deploys struct {
 
 	// scene is locked while the fault begins or ends. It guards the following fields.
 	scene      sync.RWMutex
-	troubled   bool     // set from the fault's beginning on
-	leaderless bool     // the fault concerns so many managers that commands can't end
-	silence    bool     // the fault may lose requests of connected nodes
-	away       []string // the nodes that the fault concerns
-	blind      []string // further nodes whose clients don't count
+	troubled   bool      // set from the fault's beginning on
+	leaderless bool      // the fault concerns so many managers that commands can't end
+	silence    bool      // the fault may lose requests of connected nodes
+	noticed    time.Time // from when deploys must succeed despite the fault; zero: they may always fail
+	away       []string  // the nodes that the fault concerns
+	blind      []string  // further nodes whose clients don't count
 }
 
 func (r *deploys) isTroubled() bool     { return r.read(&r.troubled) }
 func (r *deploys) lacksMajority() bool  { return r.read(&r.leaderless) }
 func (r *deploys) excusesSilence() bool { return r.read(&r.silence) }
+
+// avoidsFault reports whether the managers have had the time to keep new replicas away from the fault.
+func (r *deploys) avoidsFault() bool {
+	r.scene.RLock()
+	defer r.scene.RUnlock()
+	return !r.noticed.IsZero() && time.Now().After(r.noticed)
+}
 
 func (r *deploys) read(flag *bool) bool {
 	r.scene.RLock()
@@ -237,6 +245,9 @@ func (r *deploys) inject(ctx context.Context, k kind) (*fault, []observer.Run) {
 		r.away, r.blind = f.nodes, []string{f.far}
 	}
 	r.leaderless = 2*len(r.wellManagers()) <= len(r.managers)
+	if f.off || k.disks || k.name == "full-disk" {
+		r.noticed = time.Now().Add(followTime)
+	}
 	return f, r.spared(writers)
 }
 
@@ -247,7 +258,7 @@ func (r *deploys) end(ctx context.Context, f *fault) {
 	if f != nil {
 		r.w.heal(ctx, f)
 	}
-	r.leaderless = false
+	r.leaderless, r.noticed = false, time.Time{}
 }
 
 // recheck wants no outdated version to answer, for some time.

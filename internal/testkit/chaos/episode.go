@@ -58,10 +58,21 @@ func (r *deploys) settle(ctx context.Context, a *app) {
 	a.exists = true
 	if o.ok {
 		r.leaves(ctx, a, o, o.version, o.version.runs(o.replicas, o.replicas))
-	} else if !r.isTroubled() && !o.hung {
+		return
+	}
+	r.checkFailure(ctx, a, o)
+	sleep.For(ctx, time.Second)
+}
+
+// checkFailure wants a reason why the deploy of a sound version has failed. A bad disk or a dead node is none for long,
+// because other nodes can run the replicas. But a stack's replicas wait for others that may write to their directory.
+func (r *deploys) checkFailure(ctx context.Context, a *app, o *order) {
+	switch {
+	case o.hung || ctx.Err() != nil:
+	case !r.isTroubled():
 		r.problem("%s, without a fault: %s", o, o.Error)
-	} else {
-		sleep.For(ctx, time.Second)
+	case o.late && r.avoidsFault() && a.stack == "":
+		r.problem("%s, although the fault had begun more than %s before, and other nodes are well: %s", o, followTime, o.Error)
 	}
 }
 
@@ -206,8 +217,8 @@ func (r *deploys) checkFirst(ctx context.Context, a *app, p pair) {
 	o, v, starts := p.first, p.first.version, len(r.runs(p.first.version.name))
 	calm := !r.isTroubled() && !o.hung && ctx.Err() == nil
 	switch {
-	case !o.ok && calm && !p.replaces() && !v.crashes:
-		r.problem("%s, without a fault: %s", o, o.Error)
+	case !o.ok && !p.replaces() && !v.crashes:
+		r.checkFailure(ctx, a, o)
 	case o.Change == "pending" && calm && !p.replaces() && starts == 0:
 		r.problem("%s, but no program of that version has started", o)
 	case !o.ok:

@@ -34,6 +34,7 @@ type order struct {
 	detached bool     // it doesn't wait for the replicas
 
 	ok, warned bool
+	late       bool // it has begun when the managers must have noticed the fault
 	hung       bool
 	failure
 }
@@ -53,6 +54,7 @@ func (o *order) String() string {
 // give runs a command. It must end, also during a fault. Only the policy's timers and the lack of a majority extend its time.
 func (r *deploys) give(ctx context.Context, o *order, timers time.Duration) {
 	node := r.manager()
+	o.late = r.avoidsFault()
 	limited, cancel := context.WithCancel(ctx)
 	var out, errs strings.Builder
 	ended := make(chan struct{})
