@@ -239,7 +239,7 @@ func (a *Agent) resume(ctx context.Context, before *manager.Host) error {
 	}
 	var m *member
 	var lost *address.LostError
-	machine := address.Machine{Flag: a.cfg.AdvertiseAddr, Assignment: sync.OnceValue(func() *assignment.Assignment {
+	machine := address.Machine{Flag: a.cfg.AdvertiseAddr, Addrs: address.Only(a.cfg.Origin), Assignment: sync.OnceValue(func() *assignment.Assignment {
 		return cache.New(cache.Config{DataDir: a.cfg.DataDir, Self: a.ident.Get, Log: a.log}).Load()
 	})}
 	for try := 0; ; try++ {

@@ -55,6 +55,7 @@ func TestEveryCommandAndSetting(t *testing.T) {
 	open, played := manual(t), map[string]bool{}
 	for seed := range uint64(2000) {
 		maps.Copy(played, used(seed))
+		maps.Copy(played, used(plan.FirstRough+seed))
 	}
 	maps.DeleteFunc(open, func(name string, _ bool) bool { return played[name] })
 	reason := ""

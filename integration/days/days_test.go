@@ -30,7 +30,7 @@ var fixedSeeds = []uint64{148, 9325, 9424, 10134, 12221, 16414, 30973, 39245}
 
 func TestMain(m *testing.M) { os.Exit(world.Main(m.Run, atOnce)) }
 
-// TestDays plays the fixed seeds, or those of SHOAL_DAYS, like "7,12".
+// TestDays plays the fixed seeds, or those of SHOAL_DAYS, like "7,12" or "100000-100199".
 func TestDays(t *testing.T) {
 	for _, seed := range chosen(t, fixedSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -67,7 +67,10 @@ func chosen(t *testing.T, otherwise []uint64) (seeds []uint64) {
 		return otherwise
 	}
 	for text := range strings.SplitSeq(os.Getenv("SHOAL_DAYS"), ",") {
-		seeds = append(seeds, number(t, text))
+		first, last, _ := strings.Cut(text, "-")
+		for seed := number(t, first); seed <= number(t, cmp.Or(last, first)); seed++ {
+			seeds = append(seeds, seed)
+		}
 	}
 	return seeds
 }
@@ -76,7 +79,7 @@ func chosen(t *testing.T, otherwise []uint64) (seeds []uint64) {
 func search(t *testing.T, start play.Start, width int) {
 	long(t)
 	var next atomic.Uint64
-	next.Store(number(t, cmp.Or(os.Getenv("SHOAL_SEED"), "1")))
+	next.Store(number(t, cmp.Or(os.Getenv("SHOAL_SEED"), fmt.Sprint(plan.FirstRough))))
 	end := time.Now().Add(minutes(t, "SHOAL_DAYS_MINUTES", "2"))
 	var wg sync.WaitGroup
 	for range width {

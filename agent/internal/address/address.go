@@ -58,6 +58,17 @@ func (e *LostError) Hint() string {
 // ErrElsewhere is why a machine stops being a node that the leader has found at another address.
 var ErrElsewhere = errors.New("this node runs on another machine")
 
+// Only returns a Machine.Addrs for an agent that shares its network namespace, and owns just one address of it. It
+// returns nil for the zero address.
+func Only(addr netip.Addr) func() ([]identity.Home, error) {
+	if !addr.IsValid() {
+		return nil
+	}
+	return func() ([]identity.Home, error) {
+		return []identity.Home{{Prefix: netip.PrefixFrom(addr, addr.BitLen())}}, nil
+	}
+}
+
 // list returns the addresses that a node can have.
 func (m Machine) list() ([]identity.Home, error) {
 	if m.Addrs != nil {

@@ -1,10 +1,8 @@
 package script
 
 import (
-	"context"
 	"crypto/sha256"
 	"fmt"
-	"net"
 	"os"
 	"regexp"
 	"slices"
@@ -156,10 +154,7 @@ func (s *scenario) resolve(task, name string) (lines []string) {
 	if i < 0 {
 		s.Fatalf("no machine runs %s", task)
 	}
-	resolver := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
-		return net.Dial("udp", runs[i].NameServer)
-	}}
-	addrs, err := resolver.LookupIP(s.ctx, "ip4", name+".")
+	addrs, err := runs[i].Resolve(s.ctx, name)
 	if os.IsTimeout(err) { // other errors are answers without an address
 		s.Check(err)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 	"github.com/shoalnet/shoal/internal/testkit/leftover"
 	"github.com/shoalnet/shoal/lab"
 )
@@ -49,8 +50,12 @@ func ReleaseLab(ctx context.Context, nodes int, program string) (_ *World, err e
 	if err != nil {
 		return nil, err
 	}
-	l, err := lab.Up(ctx, lab.Options{Name: name, Nodes: nodes, Managers: nodes, Containers: true, Cards: lab.CardsVirtio,
-		Binary: filepath.Join(cmp.Or(w.binaries, binaries), "shoal")})
+	options := lab.Options{Name: name, Nodes: nodes, Managers: nodes, Containers: true, Cards: lab.CardsVirtio,
+		Binary: filepath.Join(cmp.Or(w.binaries, binaries), "shoal")}
+	if program == "" && lab.CanHaveDisks() == nil {
+		options.DiskBytes = diskBytes
+	}
+	l, err := lab.Up(ctx, options)
 	if err != nil {
 		release()
 		return nil, err
@@ -66,11 +71,22 @@ func ReleaseLab(ctx context.Context, nodes int, program string) (_ *World, err e
 		return err
 	}
 	power := &sync.Mutex{}
-	for _, n := range l.Nodes() {
+	add := func(n lab.Node) {
 		w.Nodes = append(w.Nodes, &Node{
-			Machine: labMachine{ctx, l, n, power}, Name: n.Name, Addr: n.Addr, API: client.New(n.Socket),
+			Machine: &labMachine{ctx: ctx, lab: l, node: n, power: power, hasDisk: options.DiskBytes > 0},
+			Name:    n.Name, Addr: n.Addr, API: client.New(n.Socket),
 			log: filepath.Join(n.Dir, "agent.log"), enter: []string{"nsenter", "--net=/run/netns/" + n.Netns},
 		})
+	}
+	w.copy = func(n *Node, at netip.Addr) error {
+		c, err := n.Machine.(*labMachine).bootCopy(at)
+		if err == nil {
+			add(c)
+		}
+		return err
+	}
+	for _, n := range l.Nodes() {
+		add(n)
 	}
 	if err := Await(ctx, func() error { return w.ready(ctx) }); err != nil {
 		return nil, errors.Join(err, w.Close())
@@ -83,21 +99,25 @@ type labMachine struct {
 	lab   *lab.Lab
 	node  lab.Node
 	power *sync.Mutex // a lab is for one goroutine
+
+	cuts    []lab.Cut
+	hasDisk bool
+	disk    sim.Disk
 }
 
-func (m labMachine) Socket() string       { return m.node.Socket }
-func (m labMachine) DockerSocket() string { return filepath.Join(m.node.Dir, "run", "docker.sock") }
-func (m labMachine) DataDir() string      { return filepath.Join(m.node.Dir, "data") }
-func (m labMachine) Start() error         { return m.lab.Start(m.ctx, m.node.Name) }
-func (m labMachine) StopAgent() error     { return m.lab.KillAgent(m.node.Name) }
+func (m *labMachine) Socket() string       { return m.node.Socket }
+func (m *labMachine) DockerSocket() string { return filepath.Join(m.node.Dir, "run", "docker.sock") }
+func (m *labMachine) DataDir() string      { return filepath.Join(m.node.Dir, "data") }
+func (m *labMachine) Start() error         { return m.lab.Start(m.ctx, m.node.Name) }
+func (m *labMachine) StopAgent() error     { return m.lab.KillAgent(m.node.Name) }
 
-func (m labMachine) PowerOff() error {
+func (m *labMachine) PowerOff() error {
 	m.power.Lock()
 	defer m.power.Unlock()
 	return m.lab.PowerCut(m.ctx, m.node.Name)
 }
 
-func (m labMachine) Has(addr netip.Addr) (has bool, _ error) {
+func (m *labMachine) Has(addr netip.Addr) (has bool, _ error) {
 	err := nl.Do(m.node.Netns, func() error {
 		all, err := net.InterfaceAddrs()
 		has = slices.ContainsFunc(all, func(a net.Addr) bool { return strings.HasPrefix(a.String(), addr.String()+"/") })

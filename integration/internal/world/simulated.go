@@ -34,7 +34,11 @@ func Simulate(ctx context.Context, nodes, managers int, equip ...func(*sim.Machi
 	var logs []*os.File
 	w.close = func() (err error) {
 		for i, n := range w.Nodes {
-			err = errors.Join(err, n.PowerOff(), n.Machine.(*sim.Machine).HarmDisk(sim.Sound), logs[i].Close())
+			off := n.PowerOff()
+			if i >= nodes {
+				off = nil // the agent of a copy may have refused to run, and ends with its reason
+			}
+			err = errors.Join(err, off, n.HarmDisk(sim.Sound), logs[i].Close())
 		}
 		return err
 	}
@@ -43,6 +47,19 @@ func Simulate(ctx context.Context, nodes, managers int, equip ...func(*sim.Machi
 			err = errors.Join(err, w.Close())
 		}
 	}()
+	w.copy = func(n *Node, at netip.Addr) error {
+		log, err := os.Create(filepath.Join(w.Dir, n.Name+"c.log"))
+		if err != nil {
+			return err
+		}
+		m, err := n.Machine.(*sim.Machine).Copy(at, slog.New(slog.NewTextHandler(log, nil)))
+		if err != nil {
+			return errors.Join(err, log.Close())
+		}
+		logs = append(logs, log)
+		w.Nodes = append(w.Nodes, &Node{Machine: m, Name: n.Name + "c", Addr: at, API: client.New(m.Socket()), log: log.Name()})
+		return m.Start()
+	}
 	number := worlds.Add(1)
 	for i := 1; i <= nodes; i++ {
 		name, addr := fmt.Sprintf("node%d", i), netip.AddrFrom4([4]byte{100, 64 + byte(number>>8), byte(number), byte(i)})

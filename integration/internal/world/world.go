@@ -37,12 +37,14 @@ type World struct {
 	serve   func(at netip.AddrPort, on bool) error
 	program []byte // of package app, for images
 	close   func() error
+	copy    func(n *Node, at netip.Addr) error
 
 	binaries string // the directory with its own shoal; empty: it has the one under test
 }
 
 // Machine is a node's computer.
 type Machine interface {
+	fragile
 	Socket() string
 	DockerSocket() string
 	DataDir() string

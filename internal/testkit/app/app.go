@@ -9,6 +9,7 @@
 //	START, STOP   how long the server takes to become healthy, and to end after a signal
 //	SICK=1        it never becomes healthy
 //	ONCE=1        it ends with status 0 after its first record, as a job does
+//	BEAT          it reports to the witness at this interval, as if it wrote to shared storage
 //	DATA          "rw": it adds a record to DataFile when it starts and when it stops. "ro": it only reads the file
 //
 // The server reports its life to WitnessSocket if the container has that.

@@ -78,7 +78,14 @@ func (p Process) serve(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := p.wait(ctx, nil); err == killed {
+	var beats <-chan time.Time
+	if every, err := time.ParseDuration(p.Env["BEAT"]); err == nil {
+		beats = time.Tick(every)
+	}
+	for err = p.wait(ctx, beats); err == nil; err = p.wait(ctx, beats) {
+		w.tell(ctx, Report{Event: Beat})
+	}
+	if err == killed {
 		return err
 	}
 	w.tell(ctx, Report{Event: Stopping})

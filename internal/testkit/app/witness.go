@@ -18,6 +18,7 @@ type Event string
 const (
 	Started  Event = "started"
 	Wrote    Event = "wrote"
+	Beat     Event = "beat"
 	Healthy  Event = "healthy"
 	Stopping Event = "stopping" // it got the stop signal
 )

@@ -32,6 +32,7 @@ type Node struct {
 
 	config    agent.Config
 	agent     *agent.Agent
+	wires     *wires
 	balancers *balancers
 }
 
@@ -55,7 +56,7 @@ type Config struct {
 // New prepares an agent with an address of this machine.
 func New(name string, addr netip.Addr, cfg Config) (*Node, error) {
 	kernel := &wires{balancers: &balancers{}}
-	n := &Node{Name: name, Addr: addr, Socket: filepath.Join(cfg.Dir, name+".sock"), balancers: kernel.balancers}
+	n := &Node{Name: name, Addr: addr, Socket: filepath.Join(cfg.Dir, name+".sock"), wires: kernel, balancers: kernel.balancers}
 	var poll, ping time.Duration
 	if cfg.Calm {
 		poll, ping = 30*time.Second, time.Second

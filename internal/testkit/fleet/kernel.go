@@ -72,6 +72,24 @@ func (w *wires) sandbox(s overlay.Sandbox, there bool) {
 	}
 }
 
+// TaskAddrs returns the addresses that the node's kernel has in the namespace of each task, by the task's ID.
+func (n *Node) TaskAddrs() map[string][]netip.Addr {
+	have, _ := n.wires.Observe(context.Background(), overlay.State{})
+	tasks, addrs := map[string]string{}, map[string][]netip.Addr{}
+	objects := have.Objects()
+	for _, o := range objects {
+		if s, ok := o.(overlay.Sandbox); ok {
+			tasks[s.Netns] = s.Task
+		}
+	}
+	for _, o := range objects {
+		if a, ok := o.(overlay.Addr); ok && tasks[a.Netns] != "" {
+			addrs[tasks[a.Netns]] = append(addrs[tasks[a.Netns]], a.Prefix.Addr())
+		}
+	}
+	return addrs
+}
+
 // own makes have changeable.
 func (w *wires) own() {
 	if w.shown {

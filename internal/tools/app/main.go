@@ -14,7 +14,8 @@ import (
 	"github.com/shoalnet/shoal/internal/testkit/app"
 )
 
-// listen opens port 80 until ctx ends, if this is a server of a day. Every simulated program listens, too.
+// listen opens port 80 until ctx ends, if this is a server of a day. It answers with the ID of its task. Every
+// simulated program listens, too.
 func listen(ctx context.Context) {
 	if os.Getenv("ROLE") == "" || !slices.Contains(os.Args, "serve") {
 		return
@@ -25,6 +26,12 @@ func listen(ctx context.Context) {
 		return
 	}
 	context.AfterFunc(ctx, func() { _ = ln.Close() })
+	go func() { // ends with ctx
+		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+			_, _ = fmt.Fprint(conn, os.Getenv("TASK"))
+			_ = conn.Close()
+		}
+	}()
 }
 
 func main() {

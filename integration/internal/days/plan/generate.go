@@ -22,7 +22,7 @@ type generator struct {
 }
 
 // Generate returns the day of a seed, with at least the given number of steps. Each day has only a few services and
-// habits, because rare combinations are then common on some days.
+// habits, because rare combinations are then common on some days. A rough day has its own length.
 func Generate(seed uint64, steps int) Day {
 	g := newGenerator(seed)
 	for _, team := range Teams[:1+g.IntN(len(Teams))] {
@@ -31,7 +31,13 @@ func Generate(seed uint64, steps int) Day {
 			g.addService(s)
 		}
 		g.stacks = append(g.stacks, s)
-		g.deploy(s)
+		if seed < FirstRough || len(g.stacks) > 1 {
+			g.deploy(s)
+		}
+	}
+	if seed >= FirstRough {
+		g.roughDay()
+		return g.day
 	}
 	today := g.Perm(len(habits))[:5]
 	for len(g.day.Steps) < steps {
@@ -167,9 +173,15 @@ func (g *generator) addService(s Stack) {
 	}
 }
 
-func (g *generator) deploy(s Stack) {
+// save adds a stack's file as it is now, and returns its name.
+func (g *generator) save(s Stack) string {
 	file := fmt.Sprintf("%s-%d.yml", s.Team, len(g.day.Files)+1)
 	g.day.Files[file] = s.clone()
+	return file
+}
+
+func (g *generator) deploy(s Stack) {
+	file := g.save(s)
 	if g.oneIn(3) {
 		g.step("%sdocker stack deploy --prune -c %s %s", pick(g, "", as(s.Team)), file, s.Team)
 	} else {

@@ -11,7 +11,8 @@ import (
 
 func TestASeedIsOneScenario(t *testing.T) {
 	seen := map[string]bool{}
-	for seed := range uint64(200) {
+	for i := range uint64(400) {
+		seed := FirstRough - 200 + i
 		day := Generate(seed, 20)
 		text := day.Scenario("two\nstep lines")
 		if again := Generate(seed, 20).Scenario("two\nstep lines"); again != text || seen[text] {

@@ -62,7 +62,7 @@ func (d Day) simpler() []Day {
 	}
 	for i, s := range d.Steps {
 		if s.User != "" || s.LoseAnswer {
-			days = append(days, Day{slices.Replace(slices.Clone(d.Steps), i, i+1, Step{Words: s.Words}), d.Files})
+			days = append(days, Day{slices.Replace(slices.Clone(d.Steps), i, i+1, Step{Background: s.Background, Words: s.Words}), d.Files})
 		}
 	}
 	return days

@@ -17,6 +17,7 @@ const (
 	Reader    Role = "reader" // reads that volume
 	Member    Role = "member" // each replica writes to a volume of its own
 	Job       Role = "job"    // writes once to the volume of a writer or a member; no stack file has it
+	Single    Role = "single" // a single writer on shared storage; no stack file has it
 )
 
 // Service is a service of a stack file.

@@ -11,6 +11,7 @@ import (
 type Step struct {
 	User       string // empty: root
 	LoseAnswer bool
+	Background bool // the next steps don't wait for it
 	Words      []string
 }
 
@@ -26,6 +27,7 @@ func onLAN(host int) string { return LAN + strconv.Itoa(host) }
 
 // ParseStep is the inverse of String.
 func ParseStep(line string) (s Step) {
+	line, s.Background = strings.CutPrefix(line, "begin ")
 	if rest, ok := strings.CutPrefix(line, "as="); ok {
 		s.User, line, _ = strings.Cut(rest, " ")
 	}
@@ -41,6 +43,9 @@ func (s Step) String() string {
 	}
 	if s.User != "" {
 		line = "as=" + s.User + " " + line
+	}
+	if s.Background {
+		line = "begin " + line
 	}
 	return line
 }

@@ -222,6 +222,9 @@ func (t *turn) boot(ctx context.Context, n *world.Node, disk bool) error {
 	}
 	desk := t.desk()
 	t.off = ""
+	if t.Has("reinstalled") {
+		return t.reinstall(ctx, n, desk)
+	}
 	if err := n.Boot(disk); err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 
 // checkBudget checks how many healthy replicas were left each time that Shoal stopped one (promise 5).
 func (t *turn) checkBudget() {
-	if t.action == "powercut" {
+	if t.action == "powercut" || t.ended != nil {
 		return // replicas that were replaced meanwhile stop in any case
 	}
 	for _, m := range t.now.stops {

@@ -39,6 +39,11 @@ func (t *turn) changed() []string {
 }
 
 func (t *turn) checkOutcome() {
+	if t.ended != nil {
+		t.checkSpellOutcome()
+		t.checkRolledBack()
+		return
+	}
 	failed := t.result.Code != 0
 	// Docker's command deploys one service after the other, and names each. Its other errors stand for no change.
 	admitted := t.result.Change() == "pending" || t.result.Change() == "unknown" || t.Docker() && t.action == "stack deploy"
@@ -139,7 +144,7 @@ func (t *turn) checkCreated(name string) {
 		t.want(name, "backends", is.GetSpec().GetBackends(), []string{backend})
 		return
 	}
-	t.want(name, "replicas", is.GetSpec().GetReplicas(), 1)
+	t.want(name, "replicas", is.GetSpec().GetReplicas(), cmp.Or(t.Flag("replicas"), "1"))
 	t.want(name, "short", !t.Detached() && is.short(), false)
 }
 
@@ -221,16 +226,19 @@ func (t *turn) checkPinned(name string, spec *shoalv1.ServiceSpec, image string)
 	}
 }
 
-func (t *turn) checkDeployed(file, stack string) {
-	var want struct {
-		Services map[string]struct {
-			Image       string
-			Environment map[string]string
-			Deploy      struct{ Replicas int }
-			Routes      []string `yaml:"x-routes"`
-		}
-		Networks map[string]any // the file names its network only to encrypt it
+// stackFile has the parts of a stack file that the checks read.
+type stackFile struct {
+	Services map[string]struct {
+		Image       string
+		Environment map[string]string
+		Deploy      struct{ Replicas int }
+		Routes      []string `yaml:"x-routes"`
 	}
+	Networks map[string]any // the file names its network only to encrypt it
+}
+
+func (t *turn) checkDeployed(file, stack string) {
+	var want stackFile
 	text, err := os.ReadFile(filepath.Join(t.world.Dir, file))
 	if err == nil {
 		err = yaml.Unmarshal(text, &want)

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
@@ -57,6 +59,13 @@ type Player struct {
 	removed   map[string]bool   // the nodes with data that have been removed; a new one may have the name
 	forsaken  map[string]bool   // the volumes whose writer went on without its data; nothing is promised of them
 	reported  map[string]bool   // the violations that last, and were returned before
+
+	spell    *spell                // nil: the cluster comes to rest after each step
+	claims   map[string]claim      // by service
+	denied   map[[2]string]*errand // the updates that have said "change":"none", by service and release
+	commands sync.WaitGroup        // of spells
+	day      context.Context       // its end interrupts them
+	endDay   context.CancelFunc
 }
 
 // New starts a world, with the users and their images.
@@ -70,8 +79,9 @@ func New(ctx context.Context, start Start) (*Player, error) {
 		done: map[string]bool{}, tags: map[string]string{}, builds: map[string]string{}, grants: map[string]bool{},
 		removed:   map[string]bool{},
 		unplugged: map[string]bool{}, split: map[string]bool{}, forsaken: map[string]bool{}, reported: map[string]bool{},
-		quotas: map[string]int{}, servers: map[uint16]bool{},
+		quotas: map[string]int{}, servers: map[uint16]bool{}, claims: map[string]claim{}, denied: map[[2]string]*errand{},
 	}
+	p.day, p.endDay = context.WithCancel(ctx)
 	if err = os.Mkdir(p.witnessDir(), 0o755); err == nil {
 		p.witness, err = listen(filepath.Join(w.Dir, app.WitnessSocket))
 	}
@@ -114,6 +124,8 @@ func (p *Player) addTeam(ctx context.Context, team string) error {
 // Close ends the day and its world.
 func (p *Player) Close() error {
 	defer p.witness.close()
+	p.endDay()
+	p.commands.Wait()
 	return p.world.Close()
 }
 
@@ -128,7 +140,8 @@ func (p *Player) witnessDir() string {
 
 // desk returns the node on which root types.
 func (p *Player) desk() *world.Node {
-	return where(p.world.Nodes, func(n *world.Node) bool { return n.Name != p.off && n.Name != p.worker })[0]
+	managers := where(p.world.Nodes, func(n *world.Node) bool { return n.Name != p.off && n.Name != p.worker })
+	return append(where(managers, func(n *world.Node) bool { return p.connected(n.Name) }), managers...)[0]
 }
 
 // turn is one step with its outcome.
@@ -145,35 +158,62 @@ type turn struct {
 	imported    *backup   // what the command has imported
 	stranded    []program // that didn't start again while no manager answered
 	unleased    []program // single writers that did
+	ended       *spell    // that this step has ended
+	answered    int       // how many answers the observer has got
 	found       []Violation
 }
 
 // Play carries out a step, waits for the cluster to come to rest, and returns the promises that it has broken. It
 // skips a step that doesn't fit the state, like the start of a node while none is off.
 func (p *Player) Play(ctx context.Context, step plan.Step) ([]Violation, error) {
+	if p.spell != nil && !p.over && !p.fitsSpell(step) && step.Words[0] != plan.Recover {
+		if found, err := p.Play(ctx, plan.ParseStep(plan.Recover)); err != nil || len(found) > 0 {
+			return found, err
+		}
+	}
 	began := time.Now()
 	resolved, fits := p.resolve(step)
-	if !fits || p.over {
+	if !fits || p.over || p.spell == nil && step.Words[0] == plan.Recover {
 		p.Logf("skipped: %s", step)
 		return nil, nil
 	}
 	t := &turn{Player: p, Step: resolved, before: p.now}
 	t.action, t.args = t.Action()
 	p.done[t.action] = true
-	p.witness.edit(func(t *truth) { t.starts, t.stops = nil, nil })
-	if !t.Fault() {
-		t.command(ctx)
-	} else if err := t.fault(ctx); err != nil {
+	found, err := t.play(ctx)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", resolved, err)
 	}
-	found, err := t.settle(ctx)
-	if p.Logf("%4.1fs %s", time.Since(began).Seconds(), resolved); t.result.Code != 0 {
+	p.Logf("%4.1fs %3d answers  %s", time.Since(began).Seconds(), t.answered, resolved)
+	if t.result.Code != 0 || strings.Contains(t.result.Stderr, "warning:") {
 		p.Logf("      %s", lastLine(t.result.Stderr))
 	}
 	if len(where(found, p.Expected)) < len(found) {
 		var logs bytes.Buffer
-		p.world.WriteLogs(&logs, 8)
+		p.world.WriteLogs(&logs, 20)
 		p.Logf("%s\nbefore:\n%s\nafter:\n%s\n%s", t.result.Stderr, t.before, p.now, &logs)
 	}
-	return found, err
+	return found, nil
+}
+
+// play carries out the step, and returns the promises that it has broken.
+func (t *turn) play(ctx context.Context) ([]Violation, error) {
+	if t.action == plan.Recover {
+		return t.recover(ctx)
+	}
+	if t.fitsSpell(t.Step) {
+		err := t.playInSpell(ctx)
+		return t.found, err
+	}
+	t.witness.edit(func(t *truth) { t.starts, t.stops = nil, nil })
+	clear(t.claims)
+	if !t.Fault() {
+		e := t.newErrand()
+		t.command(ctx)
+		e.end(t.result, t.interrupted)
+		t.judge(ctx, e, nil)
+	} else if err := t.fault(ctx); err != nil {
+		return nil, err
+	}
+	return t.settle(ctx)
 }

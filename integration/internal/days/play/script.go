@@ -15,8 +15,8 @@ import (
 func Verb(ctx context.Context) func(*testscript.TestScript, bool, []string) {
 	var players sync.Map
 	return func(ts *testscript.TestScript, neg bool, args []string) {
-		if neg || len(args) < 2 {
-			ts.Fatalf("usage: step [as=USER] [lose-answer] COMMAND...")
+		if neg || len(args) == 0 {
+			ts.Fatalf("usage: step [begin] [as=USER] [lose-answer] COMMAND...")
 		}
 		if _, ok := players.Load(ts); !ok {
 			p, err := New(ctx, Simulated)

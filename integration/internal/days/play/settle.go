@@ -31,7 +31,7 @@ func (t *turn) report(kind, subject string, more facts, format string, args ...a
 	v := Violation{Kind: kind, Subject: subject, Text: fmt.Sprintf(format, args...)}
 	usual := facts{
 		strings.ReplaceAll(t.action, " ", "-"): true, "docker": t.Docker(), "lose-answer": t.LoseAnswer,
-		string(t.now.services[subject].role()): true, "node-down": t.off != "",
+		string(t.now.services[subject].role()): true, "node-down": t.off != "", "spell": t.spell != nil || t.ended != nil,
 	}
 	for _, set := range []facts{usual, more} {
 		for fact, holds := range set {
@@ -41,7 +41,8 @@ func (t *turn) report(kind, subject string, more facts, format string, args ...a
 		}
 	}
 	slices.Sort(v.Facts)
-	if !t.reported[kind+subject] {
+	again := t.spell != nil && slices.ContainsFunc(t.found, func(o Violation) bool { return o.Kind == kind && o.Subject == subject })
+	if !t.reported[kind+subject] && !again {
 		t.found = append(t.found, v)
 	}
 }
@@ -50,6 +51,7 @@ func (t *turn) report(kind, subject string, more facts, format string, args ...a
 // anything takes, so a busy machine only makes the day longer.
 func (t *turn) settle(ctx context.Context) ([]Violation, error) {
 	expected := func() bool { return len(where(t.found, t.Expected)) == len(t.found) }
+	observed := t.found
 	var last string
 	var since time.Time
 	for deadline := time.Now().Add(world.Patience); ; {
@@ -96,7 +98,8 @@ func (t *turn) settle(ctx context.Context) ([]Violation, error) {
 	t.checkAlone()
 	t.checkTeams()
 	t.checkSecrets(ctx)
-	return t.found, ctx.Err()
+	t.checkSingles()
+	return append(observed, t.found...), ctx.Err()
 }
 
 // checkAtRest has the checks that ask doctor.

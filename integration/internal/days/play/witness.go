@@ -1,11 +1,14 @@
 package play
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"net"
 	"slices"
 	"sync"
+	"syscall"
+	"time"
 
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
 	"github.com/shoalnet/shoal/internal/testkit/app"
@@ -21,7 +24,13 @@ type program struct {
 	records           []string // that it found
 	current           bool     // its copy of the volume has had all acknowledged records since it started
 	conn              net.Conn
+	pid               int
+	started, left     time.Time // it has left when it gets its stop signal, or ends
+	lateBeats         int       // since another single writer has started for its slot
 }
+
+// serves reports whether the program takes connections.
+func (p program) serves() bool { return p.left.IsZero() }
 
 func (p program) String() string { return p.service + "." + p.slot + " on " + p.node }
 
@@ -49,10 +58,16 @@ type moment struct {
 // truth is what the programs have reported. It doesn't depend on what Shoal says.
 type truth struct {
 	programs      []program
-	data          map[string]data   // by volume
-	backups       map[string]backup // the last one that was imported into each volume
-	starts, stops []moment          // in this step
+	data          map[string]data          // by volume
+	backups       map[string]backup        // the last one that was imported into each volume
+	starts, stops []moment                 // in this step, or in this spell
+	history       []program                // that have left and ended
+	rivals        [][2]program             // single writers that have written at once
+	doomed        map[string]time.Duration // the releases that crash, with how long they stay healthy; only in a spell
 }
+
+// all returns the programs that have ever started.
+func (t truth) all() []program { return slices.Concat(t.history, t.programs) }
 
 // witness takes the reports of all programs.
 type witness struct {
@@ -96,22 +111,60 @@ func (w *witness) edit(do func(*truth)) {
 
 func (w *witness) read() (out truth) {
 	w.edit(func(t *truth) {
-		out = truth{slices.Clone(t.programs), maps.Clone(t.data), maps.Clone(t.backups), t.starts, t.stops}
+		out = truth{slices.Clone(t.programs), maps.Clone(t.data), maps.Clone(t.backups), t.starts, t.stops, t.history, t.rivals, nil}
 	})
 	return out
 }
 
 func (w *witness) follow(conn net.Conn) {
 	defer conn.Close()
+	release := ""
 	for in := json.NewDecoder(conn); ; {
 		var r app.Report
 		if in.Decode(&r) != nil {
 			break
 		}
 		w.edit(func(t *truth) { t.note(conn, r) })
+		if r.Event == app.Started {
+			release = r.Env["RELEASE"]
+		}
+		if life, doomed := w.life(release); doomed && (life == 0 || r.Event == app.Healthy) {
+			defer time.AfterFunc(life, func() { w.crash(conn, release) }).Stop()
+		}
 		order(conn, app.Proceed)
 	}
-	w.edit(func(t *truth) { t.programs = where(t.programs, func(p program) bool { return p.conn != conn }) })
+	w.edit(func(t *truth) {
+		for _, p := range where(t.programs, func(p program) bool { return p.conn == conn }) {
+			p.left = cmp.Or(p.left, time.Now())
+			t.history = append(t.history, p)
+		}
+		t.programs = where(t.programs, func(p program) bool { return p.conn != conn })
+	})
+}
+
+// life returns how long the programs of a release stay healthy, if they crash.
+func (w *witness) life(release string) (life time.Duration, doomed bool) {
+	w.edit(func(t *truth) { life, doomed = t.doomed[release] })
+	return life, doomed
+}
+
+// crash ends a program if its release is still doomed.
+func (w *witness) crash(conn net.Conn, release string) {
+	if _, doomed := w.life(release); doomed {
+		order(conn, app.Crash)
+	}
+}
+
+// peer returns the process at the other end of a unix socket, or 0.
+func peer(conn net.Conn) (pid int) {
+	if raw, err := conn.(*net.UnixConn).SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			if cred, err := syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED); err == nil {
+				pid = int(cred.Pid)
+			}
+		})
+	}
+	return pid
 }
 
 // order sends an order to a program, which may have ended.
@@ -123,6 +176,7 @@ func (t *truth) note(conn net.Conn, r app.Report) {
 		p := program{
 			service: e["SERVICE"], slot: e["SLOT"], task: e["TASK"], node: e["NODE"], role: plan.Role(e["ROLE"]),
 			release: e["RELEASE"], build: e["BUILD"], volume: e["VOLUME"], records: r.Records, conn: conn,
+			pid: peer(conn), started: time.Now(),
 		}
 		if b := t.backups[p.volume]; p.writes() && b.counts && (b.node == p.node || b.node == "") && b.within(p.records) {
 			t.restore(p.volume, p.node)
@@ -142,7 +196,17 @@ func (t *truth) note(conn net.Conn, r app.Report) {
 		if p.healthy {
 			t.stops = append(t.stops, moment{program: *p, others: others})
 		}
-		p.healthy, p.stopping = false, true
+		p.healthy, p.stopping, p.left = false, true, time.Now()
+	case app.Beat:
+		for _, o := range others {
+			if o.service == p.service && o.slot == p.slot && o.started.After(p.started) {
+				// One beat may have been on its way when the program ended.
+				p.lateBeats++
+				if p.lateBeats == 2 {
+					t.rivals = append(t.rivals, [2]program{*p, o})
+				}
+			}
+		}
 	case app.Wrote:
 		d := t.data[p.volume]
 		if p.current = p.current && (d.node == p.node || d.within(p.records)); p.current {

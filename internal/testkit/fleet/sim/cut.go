@@ -45,11 +45,6 @@ func (m *Machine) Reconnect() error {
 	return m.rules("delete", cuts...)
 }
 
-// Reaches reports whether any of the machine's packets, or with a port those to that port, arrive at an address.
-func (m *Machine) Reaches(to netip.Addr, port uint16) bool {
-	return !slices.Contains(m.cuts, cut{to, 0}) && !slices.Contains(m.cuts, cut{to, port})
-}
-
 func (m *Machine) rules(verb string, cuts ...cut) error {
 	var batch strings.Builder
 	for _, c := range cuts {

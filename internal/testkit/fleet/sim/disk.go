@@ -56,8 +56,9 @@ func (d *harmedDisks) set(dir string, state Disk) {
 	if old, harmed := d.byDir[dir]; harmed {
 		close(old.over)
 	}
-	if d.byDir[dir] = (harm{dir, state, make(chan struct{})}); state == Sound {
-		delete(d.byDir, dir)
+	delete(d.byDir, dir)
+	if state != Sound {
+		d.byDir[dir] = harm{dir, state, make(chan struct{})}
 	}
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/ingress/ingresstest"
 	"github.com/shoalnet/shoal/internal/testkit/app"
 	"github.com/shoalnet/shoal/internal/testkit/fleet"
+	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -52,6 +53,7 @@ type Machine struct {
 	ready     chan struct{} // gets a value when an agent has opened its sockets
 	stopAgent func() error  // nil: no agent runs
 	cuts      []cut
+	plugged   bool // it has its address
 }
 
 // Socket returns the path of the agent's socket.
@@ -74,12 +76,13 @@ func (m *Machine) Start() (err error) {
 		if err := m.address("replace"); err != nil {
 			return err
 		}
+		m.plugged = true
 		m.node, err = fleet.New(m.Name, m.Addr, fleet.Config{Dir: m.Dir, Log: m.Log, CPUs: 4, Equip: m.equip})
 	}
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(peer.WithOrigin(context.Background(), m.Addr))
 	ended := make(chan error, 1)
 	go func() { ended <- m.node.Run(ctx) }()
 	select {
@@ -92,13 +95,18 @@ func (m *Machine) Start() (err error) {
 	}
 }
 
+// assemble creates what outlasts PowerOff.
+func (m *Machine) assemble() {
+	m.programs = &programs{dir: m.DataDir() + "-tasks", dataDir: m.DataDir(), tasks: map[string]*task{}}
+	m.leased = &leased{programs: m.programs, timers: map[chan struct{}]*time.Timer{}}
+	m.images = &images{node: m.Name, registry: m.Registry, programs: m.programs, held: map[string]held{}}
+	m.programs.images, m.ready = m.images, make(chan struct{})
+}
+
 // equip sets up what a machine has after it boots.
 func (m *Machine) equip(cfg *agent.Config) {
 	if m.images == nil {
-		m.programs = &programs{dir: m.DataDir() + "-tasks", dataDir: m.DataDir(), tasks: map[string]*task{}}
-		m.leased = &leased{programs: m.programs, timers: map[chan struct{}]*time.Timer{}}
-		m.images = &images{node: m.Name, registry: m.Registry, programs: m.programs, held: map[string]held{}}
-		m.programs.images, m.ready = m.images, make(chan struct{})
+		m.assemble()
 	}
 	cfg.Origin = m.Addr
 	cfg.Ready = func() { m.ready <- struct{}{} }
@@ -145,13 +153,22 @@ func (m *Machine) PowerOff() error {
 	if m.node == nil {
 		return nil
 	}
+	defer disks.interrupt(m.DataDir())()
+	err := errors.Join(m.unplug(), m.StopAgent(), m.programs.powerOff())
+	m.node = nil
+	return err
+}
+
+// unplug takes the machine off the network.
+func (m *Machine) unplug() error {
+	if !m.plugged {
+		return nil
+	}
+	m.plugged = false
 	if m.Switch != nil {
 		m.Switch.machines.Delete(m.lan)
 	}
-	defer disks.interrupt(m.DataDir())()
-	err := errors.Join(m.address("delete"), m.StopAgent(), m.programs.powerOff())
-	m.node = nil
-	return err
+	return m.address("delete")
 }
 
 // Backends returns where the machine sends new connections to each virtual IP.

@@ -117,7 +117,7 @@ func (p *programs) Create(ctx context.Context, rt runtime.Task) (runtime.Sandbox
 	if err != nil {
 		return box, err
 	}
-	t := &task{Task: rt, output: &output{}, run: &Run{Task: rt.Name}, ended: make(chan struct{})}
+	t := &task{Task: rt, output: &output{}, run: &Run{ID: rt.ID, Task: rt.Name}, ended: make(chan struct{})}
 	t.status = runtime.Status{ID: rt.ID, Name: rt.Name, State: runtime.Created, Sandbox: box, Data: rt.Data}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -4,6 +4,7 @@ import "time"
 
 // Run is one run of a task's program.
 type Run struct {
+	ID             string // of the task
 	Task           string // its name
 	Build          string // the variable BUILD, which tells images apart
 	NameServer     string // the UDP address at which the agent answers the task
