@@ -41,6 +41,9 @@ func used(seed uint64) map[string]bool {
 	all := map[string]bool{}
 	for _, s := range plan.Generate(seed, steps).Steps {
 		action, _ := s.Action()
+		if action == "wait" && s.Fault() {
+			continue // it isn't the command of that name
+		}
 		all[strings.ReplaceAll(action, " ", ".")] = true
 		for _, word := range s.Words {
 			if strings.HasPrefix(word, "--") && (action == "svc create" || action == "svc update") {
