@@ -296,7 +296,7 @@ func (r *Runtime) follow(id string, e *entry) {
 		_, _ = e.shim.Wait() // it is ending: the socket was the last of it
 	}
 	// The shim is gone. Unless it kept how the task ended, it died before it.
-	r.update(e, func() { r.conclude(e) })
+	r.conclude(e, func(change func()) { r.update(e, change) })
 }
 
 // followOnce passes on what a task's shim says until the connection ends.
@@ -330,18 +330,27 @@ func (r *Runtime) shimLives(id string) bool {
 	return ok && r.shimOf(pid) == id
 }
 
-// conclude sets the status of a task without a shim.
-func (r *Runtime) conclude(e *entry) {
+// conclude sets the status of a task without a shim. It uses the disk outside of r.mu, which leases need.
+func (r *Runtime) conclude(e *entry, set func(change func())) {
+	r.mu.Lock()
+	id := e.status.ID
+	r.mu.Unlock()
+	path := filepath.Join(r.taskDir(id), exitFile)
 	var final runtime.Status
-	if err := readJSON(filepath.Join(r.taskDir(e.status.ID), exitFile), &final); err == nil && final.ID == e.status.ID && final.State == runtime.Exited {
-		final.Data = e.status.Data
-		e.status = final
-		return
-	}
-	if e.status.State != runtime.Exited {
-		e.status.State, e.status.PID, e.status.ExitCode, e.status.ExitedAt = runtime.Exited, 0, 137, time.Now()
-		e.status.Err, e.status.Inferred = "its node was restarted, or the process that watched it was killed", true
-		_ = writeJSON(filepath.Join(r.taskDir(e.status.ID), exitFile), e.status)
+	kept := readJSON(path, &final) == nil && final.ID == id && final.State == runtime.Exited
+	inferred := false
+	set(func() {
+		if kept {
+			final.Data = e.status.Data
+			e.status = final
+		} else if e.status.State != runtime.Exited {
+			e.status.State, e.status.PID, e.status.ExitCode, e.status.ExitedAt = runtime.Exited, 0, 137, time.Now()
+			e.status.Err, e.status.Inferred = "its node was restarted, or the process that watched it was killed", true
+			final, inferred = e.status, true
+		}
+	})
+	if inferred {
+		_ = writeJSON(path, final)
 	}
 }
 
@@ -481,7 +490,7 @@ func (r *Runtime) adopt(id string) error {
 		r.log.Warn("removing a task whose shim was never started", "task", t.Name)
 		return r.sweep(id, t.Netns)
 	}
-	r.conclude(e)
+	r.conclude(e, func(change func()) { change() }) // nobody else has e yet
 	e.watched = make(chan struct{})
 	close(e.watched)
 	r.mu.Lock()

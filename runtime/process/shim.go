@@ -97,8 +97,9 @@ type shim struct {
 	record []byte // taskFile, as it was read
 	cgroup string // the task's
 
-	dns *fdmsg.Sockets // nil: the task has no name server
-	log *logWriter
+	dns     *fdmsg.Sockets // nil: the task has no name server
+	log     *logWriter
+	keeping sync.WaitGroup // the write of exitFile
 
 	docker *net.UnixListener // of Docker's API; nil: the task has none
 
@@ -369,6 +370,7 @@ func (s *shim) serve(c *net.UnixConn) {
 		if s.foreign == nil {
 			s.stop(syscall.SIGKILL, 0)
 		}
+		s.keeping.Wait()
 		answer(nil)
 		os.Exit(0)
 	default:
@@ -589,11 +591,23 @@ func (s *shim) finish(logs *sync.WaitGroup, code int, startErr string) {
 		final.Cause = cause.New(cause.CantStart)
 	}
 	final.State, final.PID, final.ExitCode, final.ExitedAt, final.Err, final.Note = runtime.Exited, 0, code, time.Now(), startErr, ""
-	if err := writeJSON(filepath.Join(s.dir, exitFile), final); err != nil {
+	if err := s.keepExit(final); err != nil {
 		final.Err = strings.TrimPrefix(final.Err+"; exit status could not be kept: "+err.Error(), "; ")
 	}
 	s.set(func(st *runtime.Status) { *st = final })
 	close(s.done)
+}
+
+// keepExit writes how the program has ended. It doesn't wait for a disk that stalls: the agent must hear of the end.
+func (s *shim) keepExit(final runtime.Status) error {
+	kept := make(chan error, 1)
+	s.keeping.Go(func() { kept <- writeJSON(filepath.Join(s.dir, exitFile), final) })
+	select {
+	case err := <-kept:
+		return err
+	case <-time.After(diskPatience):
+		return nil
+	}
 }
 
 // stop signals the program, kills the task after grace, and waits for its end.
