@@ -102,7 +102,7 @@ func (m *member) buildControl() {
 				Node: node, Peer: m.peer, RaftListener: m.raft, Liveness: m.directory.Liveness, Present: paths.Present,
 				Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Log: m.log,
 				DefaultIssuer: m.cfg.DefaultIssuer, DNSCommand: m.cfg.DNSCommand, Moved: m.finder.Moved,
-				Outside: m.cfg.Outside,
+				Outside: m.cfg.Outside, Disk: m.disk,
 			}
 		},
 	})
@@ -247,7 +247,7 @@ func (m *member) dial(node string) rpc.NodeClient {
 func (m *member) buildRenewal() {
 	m.renewal = renewal.New(renewal.Config{
 		DataDir: m.cfg.DataDir, Credentials: m.creds, Self: m.self.Get, Latest: m.assigned.Latest,
-		Managers: m.client, Manager: m.manager,
+		Managers: m.client, Lapsed: renewal.LapsedManagers{Peer: m.peer, Addrs: m.directory.ManagerAddrs}, Manager: m.manager,
 		Announce: m.announce, Redial: m.peer.Redial, Refusal: m.fwd.Refusal, Changed: m.reports.Wake, Log: m.log,
 		SetRole: func(role string) { m.self.Update(func(id *identity.Identity) { id.Role = role }) },
 	})

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"path/filepath"
 	goruntime "runtime"
 	"sync"
 
@@ -29,6 +30,7 @@ import (
 	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/base/diskwatch"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
@@ -84,6 +86,7 @@ type member struct {
 	self      *identity.Keeper
 	assigned  assignment.Holder
 	files     *disk.Files
+	disk      *diskwatch.Watch
 	cache     *cache.File
 	directory *directory.Directory
 	reports   *report.Reporter
@@ -130,6 +133,7 @@ func newMember(cfg Config, ident *identity.Identity, creds *peer.Credentials, lo
 	}
 	ctx, cancel := context.WithCancel(peer.WithOrigin(context.Background(), cfg.Origin))
 	m := &member{cfg: cfg, creds: creds, log: log, ctx: ctx, cancel: cancel, files: disk.NewFiles(log)}
+	m.disk = diskwatch.New(cfg.DataDir, filepath.Base(identity.Path(cfg.DataDir)))
 	m.self = identity.NewKeeper(ident, cfg.DataDir, m.files.Saved("node identity"))
 	m.cache = cache.New(cache.Config{
 		DataDir: cfg.DataDir, Self: m.self.Get, Latest: m.assigned.Latest, Saved: m.files.Saved("assignment"), Log: log,
@@ -223,6 +227,7 @@ func (m *member) stop() {
 	m.manager.Wait()
 	m.peer.Close() // what was dialed meanwhile
 	m.mesh.Close()
+	m.self.Wait()
 	if m.tasks != nil {
 		m.tasks.Wait()
 		m.dns.Close()

@@ -3,6 +3,7 @@ package control
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/durable"
+	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -79,12 +82,30 @@ func readStore(cfg ManagerConfig) (*state.State, uint64, error) {
 		return nil, 0, err
 	}
 	defer s.Close()
+	return s.replay(cfg.Log)
+}
+
+// Signer returns the cluster's CA with its key, as this manager's log has it. It needs no leader: without one, Raft
+// applies nothing beyond its snapshot, so Signer reads the log itself. It fails if the log lists this node as no manager.
+func (m *Manager) Signer() (*peer.Root, error) {
+	st, _, err := m.store.replay(slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil, err
+	}
+	if st.RoleOf(m.cfg.Node.ID) != spec.RoleManager {
+		return nil, errors.New("the managers' log doesn't list this node as a manager")
+	}
+	return leader.Signer(st.Trust())
+}
+
+// replay is readStore for a store that is open.
+func (s *store) replay(log *slog.Logger) (*state.State, uint64, error) {
 	snaps := s.snapshots()
 	metas, err := snaps.List()
 	if err != nil {
 		return nil, 0, fmt.Errorf("managers' log: %w", err)
 	}
-	f := newFSM(cfg.Log)
+	f := newFSM(log)
 	var from, term uint64
 	for _, m := range metas { // newest first
 		_, r, oerr := snaps.Open(m.ID)

@@ -5,14 +5,17 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/testkit/clockstep"
 	"github.com/shoalnet/shoal/lab"
 	"github.com/shoalnet/shoal/peer"
 )
@@ -119,21 +122,72 @@ func TestCertificateIsVisible(t *testing.T) {
 	start("node2")
 	says("error", "set the clock")
 
-	// It has ended: nobody takes it, and the way back is the one that doctor names.
+	// It has ended: it is renewed when a manager is there.
+	kill("node1")
 	kill("node2")
 	s.recertify("node2", root, time.Now().Add(-24*time.Hour), time.Now().Add(-time.Minute))
 	start("node2")
-	says("error", "'shoal leave --force', then 'shoal join'")
-	s.eventually(slow(20*time.Second), func() error {
-		if got := s.ok("node1", "shoal node ls -f name=node2 --format {{.Status}}"); got != "down" {
-			return fmt.Errorf("node2 is %s", got)
-		}
-		return nil
-	})
-	s.ok("node2", "shoal leave --force")
-	s.ok("node1", "shoal node rm --force node2")
-	s.ok("node2", "shoal join --token %s --advertise-addr %s %s", s.ok("node1", "shoal token show -q worker"), s.addrOf("node2"), s.addrOf("node1"))
+	says("error", "start the managers")
+	start("node1")
 	says("ok", "worker, until")
+}
+
+// TestClocksLeap: the clocks of all nodes leap beyond the certificates' end, as after months without power, and back.
+// Each time the nodes renew by themselves. A single node's wrong clock is named, and leaves nothing behind.
+func TestClocksLeap(t *testing.T) {
+	long(t)
+	t.Parallel()
+	s := own(t, "itleap", lab.Options{Nodes: 4, Managers: 3})
+	const months = 100 * 24 * time.Hour
+	restart := func(offset time.Duration, nodes ...string) {
+		for _, n := range nodes {
+			s.must(s.KillAgent(n))
+		}
+		for _, n := range nodes {
+			s.must(s.Start(t.Context(), n))
+			i := slices.IndexFunc(s.Nodes(), func(o lab.Node) bool { return o.Name == n })
+			if err := clockstep.Set(s.Nodes()[i].PID, offset); errors.Is(err, clockstep.ErrUnsupported) {
+				t.Skip(err)
+			} else {
+				s.must(err)
+			}
+		}
+	}
+	all := []string{"node1", "node2", "node3", "node4"}
+	renewed := func(offset time.Duration) {
+		t.Helper()
+		s.eventually(slow(90*time.Second), func() error {
+			for _, n := range all {
+				creds, err := peer.Load(peer.Path(s.dataDir(n)))
+				s.must(err)
+				if info, _ := creds.Info(); time.Until(info.From.Add(-offset)).Abs() > time.Hour {
+					return fmt.Errorf("the certificate of %s is of %s", n, info.From)
+				}
+			}
+			if r := s.on("node3", "shoal", "node", "ls"); strings.Count(r.out, " ready ") != len(all) {
+				return fmt.Errorf("node ls: %s%s", r.out, r.err)
+			}
+			return nil
+		})
+	}
+	restart(months, all...)
+	renewed(months)
+	restart(0, all...)
+	renewed(0)
+
+	restart(months, "node2")
+	s.must(errors.Join(s.KillAgent("node1"), s.KillAgent("node3"), s.Start(t.Context(), "node1"), s.Start(t.Context(), "node3")))
+	for _, n := range []string{"node1", "node2"} {
+		s.eventually(slow(time.Minute), func() error {
+			r := s.on(n, "shoal", "doctor")
+			if !strings.Contains(r.out, "a clock is wrong") || strings.Contains(r.out, "firewall probably") || strings.Contains(r.out, "leave --force") {
+				return fmt.Errorf("doctor on %s: %s", n, r.out)
+			}
+			return nil
+		})
+	}
+	restart(0, "node2")
+	renewed(0)
 }
 
 // socketOf is a node's agent's.

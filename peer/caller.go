@@ -60,6 +60,8 @@ type Caller struct {
 	Addr    netip.Addr // where it calls from; invalid by the unix socket
 	// Serial of its certificate: the raft index that it was signed at.
 	Serial uint64
+	// Lapsed is set if the time of its certificate was not checked. Such a caller may only ask for a new one.
+	Lapsed bool
 
 	certRole string // what the certificate says
 }

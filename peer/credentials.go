@@ -31,6 +31,8 @@ type Credentials struct {
 	root  string    // digest of the one that signed leaf
 	since time.Time // when the certificate was set, with the monotonic clock
 	renew float64   // when to renew, as a part of its life; see RenewAt
+	// interim is shown while leaf has lapsed; see Bridge. It may be nil.
+	interim *tls.Certificate
 	// How often something was set, and how often it had been when it was last read or
 	// saved.
 	sets, saved uint64
@@ -156,7 +158,7 @@ func (c *Credentials) Set(chain, roots [][]byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.leaf == nil || !c.leaf.Equal(leaf) {
-		c.since, c.renew = time.Now(), RenewAt(rand.Float64())
+		c.since, c.renew, c.interim = time.Now(), RenewAt(rand.Float64()), nil
 	}
 	c.chain, c.leaf, c.roots = slices.Clone(chain), leaf, rs
 	c.root = ""
@@ -197,7 +199,7 @@ func (c *Credentials) Due() bool {
 	from := c.leaf.NotBefore.Add(backdate)
 	life := c.leaf.NotAfter.Sub(from)
 	after := time.Duration(float64(life) * c.renew)
-	return time.Now().Round(0).After(from.Add(after)) || time.Since(c.since) > after
+	return time.Now().Round(0).After(from.Add(after)) || time.Since(c.since) > after || time.Now().Before(c.leaf.NotBefore)
 }
 
 // Ready tells whether there is a certificate.
@@ -268,6 +270,9 @@ func (c *Credentials) certificate() (*tls.Certificate, error) {
 	if c.leaf == nil {
 		return nil, errNoCertificate
 	}
+	if c.interim != nil && !validAt(c.leaf, time.Now()) {
+		return c.interim, nil
+	}
 	return &tls.Certificate{Certificate: c.chain, PrivateKey: c.key, Leaf: c.leaf}, nil
 }
 
@@ -311,8 +316,8 @@ func verifyChain(certs, roots []*x509.Certificate) (Subject, error) {
 	if _, err := certs[0].Verify(opt); err != nil {
 		var invalid x509.CertificateInvalidError
 		if errors.As(err, &invalid) && invalid.Reason == x509.Expired {
-			return s, fmt.Errorf("certificate of node %s holds from %s to %s, and the clock here says %s: set the clock to the right time, or let the node leave and join again",
-				s.ID, certs[0].NotBefore.UTC().Format(time.RFC3339), certs[0].NotAfter.UTC().Format(time.RFC3339), time.Now().UTC().Format(time.RFC3339))
+			return s, fmt.Errorf("certificate of node %s holds from %s to %s, and the clock here says %s: %w",
+				s.ID, certs[0].NotBefore.UTC().Format(time.RFC3339), certs[0].NotAfter.UTC().Format(time.RFC3339), time.Now().UTC().Format(time.RFC3339), ErrNotNow)
 		}
 		var unknown x509.UnknownAuthorityError
 		if errors.As(err, &unknown) {

@@ -139,7 +139,12 @@ func (p *Peer) guard(next http.Handler) http.Handler {
 		if c.Kind == User {
 			next, rule.Who, ok = p.cfg.Users, User, true
 		}
+		if c.Lapsed {
+			err = p.allowLapsed(c, r.URL.Path)
+		}
 		switch {
+		case err != nil:
+			p.deny(w, r, connect.CodePermissionDenied, err)
 		case !ok:
 			p.deny(w, r, connect.CodeUnimplemented, fmt.Errorf("there is no such API method: %q", r.URL.Path))
 		case rule.Who&c.Kind == 0 && c.Kind == Stranger:

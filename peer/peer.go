@@ -291,8 +291,14 @@ func (p *Peer) accept(raw net.Conn, source netip.Prefix) (_ *Conn, proto string,
 		}
 	}()
 	caller := Caller{Kind: Stranger, Addr: addrOf(raw.RemoteAddr())}
-	cfg := p.tlsConfig(ProtoAPI, ProtoRaft, protoHTTP)
+	cfg := p.tlsConfig(ProtoAPI, ProtoRaft, protoRenew, protoHTTP)
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
+		if cs.NegotiatedProtocol == protoRenew {
+			who, err := p.lapsedCaller(cs.PeerCertificates)
+			who.Addr = caller.Addr
+			caller = who
+			return err
+		}
 		if cs.NegotiatedProtocol != ProtoAPI && cs.NegotiatedProtocol != ProtoRaft {
 			if key := p.userOf(cs); key != "" {
 				caller.Kind, caller.ID = User, key

@@ -76,7 +76,7 @@ func (r *Root) issue(pub crypto.PublicKey, t *x509.Certificate) ([]byte, error) 
 // forUsers returns cfg as a manager uses it for the client of a hello.
 func (p *Peer) forUsers(cfg *tls.Config, hello *tls.ClientHelloInfo) *tls.Config {
 	if p.cfg.Users == nil || slices.Contains(hello.SupportedProtos, ProtoAPI) ||
-		slices.Contains(hello.SupportedProtos, ProtoRaft) {
+		slices.Contains(hello.SupportedProtos, ProtoRaft) || slices.Contains(hello.SupportedProtos, protoRenew) {
 		return cfg
 	}
 	serving, led := p.cfg.Users.Serving()

@@ -337,6 +337,9 @@ type Node struct {
 	Mesh *MeshNode `json:"mesh,omitempty" level:"20"`
 	// ReplaceAfter is how long the node may be down before its replicas start on other nodes.
 	ReplaceAfter time.Duration `json:"replace_after,omitempty" level:"23"`
+	// DiskFault says that the disk of its data directory stalls, is full or refuses writes. It is empty if that works.
+	DiskFault      string `json:"disk_fault,omitempty" level:"25"`
+	DiskFaultSince int64  `json:"disk_fault_since,omitempty" level:"25"` // Unix milliseconds
 }
 
 // MaxReplaceAfter bounds Node.ReplaceAfter.
@@ -382,6 +385,7 @@ func (n Node) SameOfItself(o Node) bool {
 		n.Platform == o.Platform && n.Containers == o.Containers && n.ContainersWhy == o.ContainersWhy &&
 		n.Level == o.Level && n.Build == o.Build && n.NanoCPUs == o.NanoCPUs && n.Memory == o.Memory &&
 		maps.Equal(n.EngineLabels, o.EngineLabels) && slices.Equal(n.VolumePlugins, o.VolumePlugins) && n.Mesh.Same(o.Mesh) &&
+		n.DiskFault == o.DiskFault &&
 		n.Encrypts == o.Encrypts && n.EncryptsWhy == o.EncryptsWhy && SameEncryptionKeys(n.EncryptionKeys, o.EncryptionKeys)
 }
 

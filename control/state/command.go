@@ -59,6 +59,7 @@ type Command struct {
 	RotateRoot    *RotateRoot    `json:"rotate_root,omitempty"`
 	DropRoot      *DropRoot      `json:"drop_root,omitempty"`
 	Certify       *Certify       `json:"certify,omitempty"`
+	SetLapses     *SetLapses     `json:"set_lapses,omitempty" level:"25"`
 	SetGossipKeys *SetGossipKeys `json:"set_gossip_keys,omitempty"`
 	RotateUnlock  *RotateUnlock  `json:"rotate_unlock,omitempty"`
 	RaiseLevel    *RaiseLevel    `json:"raise_level,omitempty" level:"1"`

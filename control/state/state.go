@@ -598,6 +598,9 @@ func (s *State) dispatch(c Command) Result {
 		return s.dropRoot(c.DropRoot)
 	case c.Certify != nil:
 		return s.certify(c.Certify)
+	case c.SetLapses != nil:
+		s.trust = c.SetLapses.in(s.trust)
+		return Result{}
 	case c.RotateUnlock != nil:
 		return s.rotateUnlock(c.RotateUnlock)
 	case c.CreateBlob != nil:

@@ -27,6 +27,29 @@ type Trust struct {
 	Exposed uint64 `json:"exposed,omitempty"`
 	// Encryption tells which keys encrypted networks use. The keys are the nodes' own.
 	Encryption spec.Encryption `json:"encryption,omitzero" level:"6"`
+	// Lapses are the workers whose certificates have expired.
+	Lapses []Lapse `json:"lapses,omitempty" level:"25"`
+}
+
+// A Lapse says since when the managers know that a node's certificate has expired.
+type Lapse struct {
+	Node    string `json:"node,omitempty" level:"25"`     // ID
+	CertEnd int64  `json:"cert_end,omitempty" level:"25"` // of that certificate
+	Seen    int64  `json:"seen,omitempty" level:"25"`     // Unix milliseconds
+	Barred  bool   `json:"barred,omitempty" level:"25"`   // the managers no longer renew it
+}
+
+// SetLapses replaces Trust.Lapses.
+type SetLapses struct {
+	Lapses []Lapse `json:"lapses,omitempty" level:"25"`
+}
+
+// in returns a Trust, which may be nil, with these lapses.
+func (c *SetLapses) in(t *Trust) *Trust {
+	if t = t.clone(); t != nil {
+		t.Lapses = slices.Clone(c.Lapses)
+	}
+	return t
 }
 
 // Root is one root, in DER.
@@ -65,6 +88,7 @@ func (t *Trust) clone() *Trust {
 		return nil
 	}
 	out := &Trust{Roots: slices.Clone(t.Roots), Tokens: map[string]JoinToken{}, Gossip: slices.Clone(t.Gossip), Unlock: t.Unlock, UnlockGeneration: t.UnlockGeneration, Exposed: t.Exposed, Encryption: t.Encryption}
+	out.Lapses = slices.Clone(t.Lapses)
 	for k, v := range t.Tokens {
 		v.Old = slices.Clone(v.Old)
 		out.Tokens[k] = v

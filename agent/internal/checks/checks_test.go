@@ -18,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/doctortest"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
+	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -30,7 +31,7 @@ func nodeAt(i int, err error) nodeReply {
 func TestDoctorOnManagers(t *testing.T) {
 	lost, refused := context.DeadlineExceeded, fmt.Errorf("dial: %w", unix.ECONNREFUSED)
 	silent := []spec.Peer{{ID: "id2"}, {ID: "id3"}}
-	noLeader := errors.New("no leader")
+	noLeader, expired := errors.New("no leader"), &peer.HandshakeError{Err: peer.ErrNotNow}
 	for _, c := range []struct {
 		name     string
 		replies  []nodeReply
@@ -42,6 +43,8 @@ func TestDoctorOnManagers(t *testing.T) {
 		{"one down", []nodeReply{nodeAt(2, refused), nodeAt(3, nil)}, silent, nil, []string{"warn 1 of 3 managers down: n2 (192.0.2.2); if another one fails", "systemctl start shoal"}},
 		{"no quorum", []nodeReply{nodeAt(2, lost), nodeAt(3, refused)}, silent, noLeader, []string{"error no quorum", "n2 (192.0.2.2), n3 (192.0.2.3)", "--force-new-cluster"}},
 		{"no leader yet", []nodeReply{nodeAt(2, nil), nodeAt(3, nil)}, nil, noLeader, []string{"error the managers have no leader", "systemctl restart shoal"}},
+		{"certificates", []nodeReply{nodeAt(2, expired), nodeAt(3, expired)}, nil, noLeader, []string{"error no leader accepts this node", "reject each other's certificates", "date -u"}},
+		{"a wrong clock there", []nodeReply{nodeAt(2, expired), nodeAt(3, nil)}, nil, nil, []string{"ok the leader responds"}},
 		{"control port closed", []nodeReply{nodeAt(2, lost), nodeAt(3, nil)}, nil, nil, []string{"warn this node can't connect to 2377/tcp of n2 (192.0.2.2)", "open 2377/tcp"}},
 		{"control port closed to all", []nodeReply{nodeAt(2, lost), nodeAt(3, lost)}, nil, noLeader, []string{"error this node can't connect to 2377/tcp of n2 (192.0.2.2), n3 (192.0.2.3)", "nothing can be changed", "open 2377/tcp"}},
 	} {

@@ -3,7 +3,9 @@ package checks
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -19,20 +21,43 @@ const maxClocks = 256
 // out, because it asks every node, which compares itself with the managers.
 func (x Nodes) clocks(ctx context.Context, node *doctor.Node, asked nodeList) []doctor.Finding {
 	var others nodeList
+	gossips := map[string]bool{} // a node that the managers reject is down, though it runs
+	for _, p := range x.Gossip().Members {
+		gossips[p.Peer.ID] = p.Liveness == spec.PeerAlive
+	}
 	if a := node.Assignment(); a != nil && node.Full {
 		for _, n := range a.Nodes {
-			if n.Status == spec.NodeReady && n.ID != node.Self.NodeID && !asked.has(n.ID) {
+			if (n.Status == spec.NodeReady || gossips[n.ID]) && n.ID != node.Self.NodeID && !asked.has(n.ID) {
 				others = append(others, nodeReply{id: n.ID, name: n.Name, addr: n.Addr, port: n.ControlPort})
 			}
 		}
 	}
 	all := slices.Concat(asked, x.ask(ctx, others[:min(len(others), maxClocks)]))
 	out := clockFindings(node.Self.Name, all)
+	if rejected := rejectedFindings(all); rejected != nil {
+		return append(rejected, slices.DeleteFunc(out, func(f doctor.Finding) bool { return f.Status == "ok" })...)
+	}
 	answered := len(slices.DeleteFunc(all, func(r nodeReply) bool { return r.err != nil }))
 	if known := len(asked) + len(others); answered < known && out[0].Status == "ok" {
 		out[0] = doctor.OK(fmt.Sprintf("the clocks of %d of %d nodes were read, and agree", answered+1, known+1))
 	}
 	return out
+}
+
+const rejectedHint = "compare the clocks with 'date -u', and run 'shoal doctor' on those nodes, which names an expired certificate"
+
+// rejectedFindings names the nodes whose clocks can't be read, because a certificate is rejected.
+func rejectedFindings(replies nodeList) []doctor.Finding {
+	rejected := slices.DeleteFunc(slices.Clone(replies), func(r nodeReply) bool { return !r.rejected() })
+	if len(rejected) == 0 {
+		return nil
+	}
+	why := rejected[0].err
+	if call, ok := errors.AsType[*url.Error](why); ok {
+		why = call.Err
+	}
+	return []doctor.Finding{doctor.Warn(fmt.Sprintf("this node and %s reject each other's certificates, so a clock is wrong by more than a day, "+
+		"or a certificate has expired or is of another CA: %v", rejected, why), rejectedHint)}
 }
 
 // clockFindings compares the clocks of nodes with this node's, named self. The clock of most

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/doctortest"
@@ -25,7 +26,7 @@ func TestDoctorReadsTheClocksOfWorkers(t *testing.T) {
 		}
 	}))
 	defer agents.Close()
-	x := Nodes{Client: func(func(string) (string, error)) *http.Client {
+	x := Nodes{Gossip: func() *gossip.Snapshot { return &gossip.Snapshot{} }, Client: func(func(string) (string, error)) *http.Client {
 		return &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", agents.Listener.Addr().String())
 		}}}

@@ -24,6 +24,7 @@ func gossipFindings(self string, silent []spec.Peer, replies []nodeReply, others
 		switch {
 		case r.err == nil:
 			blocked = append(blocked, r)
+		case r.rejected(): // the check of the clocks names it
 		case r.stopped():
 			stopped = append(stopped, r)
 		default:

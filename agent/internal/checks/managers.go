@@ -19,7 +19,7 @@ func managerFindings(here bool, replies []nodeReply, silent []spec.Peer, noLeade
 	if here {
 		all, up = 1, 1
 	}
-	var down, blocked nodeList
+	var down, blocked, rejected nodeList
 	ports := map[string]bool{}
 	for _, r := range replies {
 		if !r.manager {
@@ -29,6 +29,8 @@ func managerFindings(here bool, replies []nodeReply, silent []spec.Peer, noLeade
 		switch {
 		case r.err == nil:
 			up++
+		case r.rejected():
+			rejected = append(rejected, r)
 		case !r.stopped() && !slices.ContainsFunc(silent, func(p spec.Peer) bool { return p.ID == r.id }):
 			blocked = append(blocked, r)
 			ports[fmt.Sprintf("%d/tcp", r.port)] = true
@@ -49,6 +51,9 @@ func managerFindings(here bool, replies []nodeReply, silent []spec.Peer, noLeade
 			Because(cause.ManagersBlocked, cause.Nodes, blocked.names(), cause.Port, strconv.Itoa(blocked[0].port)))
 	}
 	switch {
+	case noLeader != nil && len(rejected) > 0 && up+len(rejected) >= need:
+		out = append(out, doctor.Error(fmt.Sprintf("no leader accepts this node, because it and %s reject each other's certificates", rejected),
+			rejectedHint))
 	case noLeader != nil && up < need && len(down) > 0:
 		out = append(out, doctor.Error(fmt.Sprintf("no quorum, so %s; %d of %d managers down: %s", nothing, len(down), all, down),
 			down.unlessStopped("; if these machines are lost for good, run 'shoal init --force-new-cluster' on a manager that is left")).

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -96,6 +97,19 @@ func (l nodeList) has(id string) bool {
 
 // stopped tells whether the machine responds and its agent doesn't run.
 func (r nodeReply) stopped() bool { return errors.Is(r.err, unix.ECONNREFUSED) }
+
+// rejected reports whether the node's port is open, and the connection has failed over a certificate's time. A node that
+// rejects this one's certificate ends the connection right after the handshake, and its reason may get lost.
+func (r nodeReply) rejected() bool {
+	if _, ok := errors.AsType[*peer.HandshakeError](r.err); ok {
+		return errors.Is(r.err, peer.ErrNotNow)
+	}
+	if op, ok := errors.AsType[*net.OpError](r.err); ok && op.Op == "dial" {
+		return false
+	}
+	call, sent := errors.AsType[*url.Error](r.err)
+	return sent && !call.Timeout() && !errors.Is(r.err, context.Canceled)
+}
 
 const (
 	replyWait = 2 * time.Second

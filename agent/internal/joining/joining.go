@@ -77,7 +77,11 @@ func Clients(client connect.HTTPClient, addrs []string) (out []rpc.ControlClient
 func Explain(remote string, err error) error {
 	var wrong *peer.WrongClusterError
 	var handshake *peer.HandshakeError
+	var refused *connect.Error
 	switch {
+	case errors.As(err, &refused) && refused.Meta().Get(peer.NoLeaderHeader) != "":
+		return connect.NewError(connect.CodeUnavailable, fmt.Errorf("%s; if most managers are lost for good, or were installed again, "+
+			"first run 'shoal init --force-new-cluster' on a manager that is left", refused.Message()))
 	case errors.As(err, &wrong):
 		return connect.NewError(connect.CodePermissionDenied, wrong)
 	case errors.As(err, &handshake):

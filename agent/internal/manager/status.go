@@ -1,12 +1,14 @@
 package manager
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/node/metrics"
+	"github.com/shoalnet/shoal/peer"
 )
 
 // Leader returns the ID of the managers' leader as far as this node knows.
@@ -32,7 +34,7 @@ func (h *Host) Fault() error {
 	return h.err
 }
 
-const lostHint = "it rejoins automatically when the other managers have a leader. If no manager has the cluster's state any more, run 'shoal snapshot restore', or 'shoal leave --force' and then 'shoal init' or 'shoal join'"
+const lostHint = "it rejoins automatically when the other managers have a leader. If they can't elect one, run 'shoal init --force-new-cluster' on one that has its log. If no manager has the cluster's state any more, run 'shoal snapshot restore', or 'shoal leave --force' and then 'shoal init' or 'shoal join'"
 
 // Faults returns what keeps the manager from working with its store. diskHint is the advice for a failing disk.
 func (h *Host) Faults(diskHint string) []disk.Fault {
@@ -54,6 +56,14 @@ func (h *Host) Faults(diskHint string) []disk.Fault {
 		out = append(out, disk.FaultOf(name, mgr.DiskErr(), diskHint)...)
 	}
 	return out
+}
+
+// Signer returns the cluster's CA with its key, from the log of the manager that runs.
+func (h *Host) Signer() (*peer.Root, error) {
+	if mgr := h.Current(); mgr != nil {
+		return mgr.Signer()
+	}
+	return nil, cmp.Or(h.Fault(), errors.New("this node's manager doesn't run"))
 }
 
 // Report adds to a report whether a manager runs, and whether its store is sealed.

@@ -30,6 +30,7 @@ type Manager interface {
 	Stop() error
 	TakeLock(*shoalv1.Lock) error
 	KeepLock() error
+	Signer() (*peer.Root, error)
 }
 
 // Config is what a Renewer needs of its node.
@@ -40,6 +41,7 @@ type Config struct {
 	// Latest returns the newest assignment, and whether the managers have sent it since the agent started.
 	Latest   func() (a *assignment.Assignment, fresh bool)
 	Managers Managers
+	Lapsed   Managers // is asked first by a worker whose certificate has lapsed
 	Manager  Manager
 	SetRole  func(role string) // changes and saves the node's role
 	Announce func()            // tells the other nodes of the new role
@@ -73,6 +75,7 @@ const (
 	certInterval = 30 * time.Second // between looks without a reason
 	certTimeout  = 5 * time.Second  // for the managers' answer
 	certRetry    = time.Second      // after a failure, doubled up to certInterval
+	lapsedRetry  = 4 * time.Second  // the longest wait of a node that is shut out meanwhile
 )
 
 // Run keeps the node's certificate and role as the managers have it, until ctx ends.
@@ -105,6 +108,9 @@ func (c *Renewer) Run(ctx context.Context) {
 				wait = certRetry / 2
 			}
 			wait = min(2*wait, certInterval)
+			if c.cfg.Credentials.Lapsed() && !refused(err) {
+				wait = min(wait, lapsedRetry)
+			}
 			c.cfg.Log.Warn("can't renew this node's certificate or role; retrying", "error", err)
 		}
 	}
@@ -132,6 +138,9 @@ func (c *Renewer) mindCertificate(ctx context.Context) error {
 	case want == spec.RoleWorker && c.leftover:
 		err = c.giveUp()
 	}
+	if want == spec.RoleManager {
+		err = errors.Join(err, c.cfg.Credentials.Bridge(c.cfg.Manager.Signer))
+	}
 	info, _ := c.cfg.Credentials.Info()
 	if info.Role != want || signs != "" && info.Root != signs || c.cfg.Credentials.Due() {
 		err = errors.Join(err, c.renew(ctx, info.Role != want))
@@ -150,9 +159,7 @@ func (c *Renewer) mindCertificate(ctx context.Context) error {
 
 // renew asks the managers for another certificate, and shows it.
 func (c *Renewer) renew(ctx context.Context, otherRole bool) error {
-	ctx, cancel := context.WithTimeout(ctx, certTimeout)
-	defer cancel()
-	resp, err := c.cfg.Managers.RenewCertificate(ctx, &shoalv1.RenewCertificateRequest{Node: c.cfg.Self().NodeID})
+	resp, err := c.ask(ctx)
 	if err != nil {
 		return fmt.Errorf("renew this node's certificate: %w", err)
 	}
@@ -165,6 +172,26 @@ func (c *Renewer) renew(ctx context.Context, otherRole bool) error {
 	}
 	c.renewed = resp
 	return nil
+}
+
+// ask asks the managers for a certificate. One that has lapsed only by this machine's clock still opens the usual way.
+func (c *Renewer) ask(ctx context.Context) (*shoalv1.RenewCertificateResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, certTimeout)
+	defer cancel()
+	req := &shoalv1.RenewCertificateRequest{Node: c.cfg.Self().NodeID}
+	if !c.cfg.Credentials.Lapsed() || c.cfg.Self().Role != spec.RoleWorker {
+		return c.cfg.Managers.RenewCertificate(ctx, req)
+	}
+	resp, err := c.cfg.Lapsed.RenewCertificate(ctx, req)
+	if err == nil {
+		return resp, nil
+	}
+	ctx, cancel = context.WithTimeout(ctx, certRetry)
+	defer cancel()
+	if resp, usual := c.cfg.Managers.RenewCertificate(ctx, req); usual == nil {
+		return resp, nil
+	}
+	return nil, err
 }
 
 // settleCertificate does what is left to be done for the certificate and the roots that

@@ -10,6 +10,7 @@ import (
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/metrics"
 	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // Check reports what is wrong with the node's certificate.
@@ -26,12 +27,12 @@ func (c *Renewer) certificateChecks(now time.Time) []doctor.Finding {
 	c.mu.Unlock()
 	info, ok := c.cfg.Credentials.Info()
 	if !ok {
-		return []doctor.Finding{doctor.Error("this node has no certificate, so other nodes reject it", "run 'shoal leave --force', then 'shoal join'")}
+		return []doctor.Finding{doctor.Error("this node has no certificate, so other nodes reject it", joinAgain(c.cfg.Self().Role))}
 	}
 	out := certificateFindings(info, c.cfg.Self().Role, failed, now)
-	if r := c.cfg.Refusal(); r != "" {
+	if r := c.cfg.Refusal(); r != "" && now.Before(info.Until) { // else the expiry says why
 		out = append(out, doctor.Error("this node and the managers reject each other's certificates: "+r,
-			"if the CA was replaced while this node was away, or its certificate expired, run 'shoal leave --force', then 'shoal join'"))
+			"compare the clocks with 'date -u', and run 'shoal doctor' on those managers. If the CA was replaced while this node was away, "+joinAgain(c.cfg.Self().Role)))
 	}
 	if out == nil {
 		out = []doctor.Finding{doctor.OK(fmt.Sprintf("%s, until %s", info.Role, info.Until.UTC().Format(time.RFC3339)))}
@@ -50,9 +51,12 @@ func certificateFindings(info peer.Info, role string, failed error, now time.Tim
 		out = append(out, doctor.Error(fmt.Sprintf("this node's clock is wrong: it says %s, and the certificate was issued at %s, so other nodes may reject this one",
 			now.UTC().Format(time.RFC3339), info.From.UTC().Format(time.RFC3339)), "set the clock, for example with 'timedatectl set-ntp true'"))
 	case left <= 0:
-		out = append(out, doctor.Error("certificate expired at "+until+", so other nodes reject this one", "if the clock is right, run 'shoal leave --force', then 'shoal join'"))
+		out = append(out, doctor.Error("certificate expired at "+until+", so other nodes reject this one", expiredHint(role, failed)))
 	case left < info.Until.Sub(info.From)/10:
 		out = append(out, doctor.Warn(fmt.Sprintf("the certificate expires soon, at %s", until), retry))
+	}
+	if left <= 0 {
+		retry = "see the finding about the expiry"
 	}
 	if failed != nil {
 		out = append(out, doctor.Warn("can't renew the certificate: "+strings.ReplaceAll(failed.Error(), "\n", "; "), retry))
@@ -60,6 +64,28 @@ func certificateFindings(info peer.Info, role string, failed error, now time.Tim
 		out = append(out, doctor.Warn(fmt.Sprintf("the certificate is for a %s, but this node is a %s", info.Role, role), retry))
 	}
 	return out
+}
+
+// joinAgain advises a node with a role to become a new node. A manager's log may be the cluster's last.
+func joinAgain(role string) string {
+	if role == spec.RoleManager {
+		return "first run 'shoal node ls' on another manager: if that works, replace this manager as the manual's page on recovery says; " +
+			"if the other managers are lost for good, run 'shoal init --force-new-cluster' here"
+	}
+	return "run 'shoal leave --force', then 'shoal join'"
+}
+
+// expiredHint says what to do about an expired certificate. failed is why its renewal has failed, or nil.
+func expiredHint(role string, failed error) string {
+	const clock = "check the clock with 'date -u'. If it is right, "
+	switch {
+	case role == spec.RoleManager:
+		return clock + "start most managers, and unlock them if they are locked: they then renew their certificates by themselves. " +
+			"If the others are lost for good, run 'shoal init --force-new-cluster' here, which keeps the services"
+	case refused(failed):
+		return joinAgain(role)
+	}
+	return clock + "start the managers: this node then renews its certificate by itself"
 }
 
 // clockSlack is how much a clock may be behind without a word.

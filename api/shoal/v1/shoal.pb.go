@@ -5727,6 +5727,8 @@ type NodeInfo struct {
 	Mesh             *MeshNode              `protobuf:"bytes,140,opt,name=mesh,proto3" json:"mesh,omitempty"`                                              // absent in a cluster without the mesh
 	Ways             []*Way                 `protobuf:"bytes,141,rep,name=ways,proto3" json:"ways,omitempty"`                                              // to the nodes that it exchanges packets with, the worst first; in lists only
 	ReplaceAfterMs   int64                  `protobuf:"varint,150,opt,name=replace_after_ms,json=replaceAfterMs,proto3" json:"replace_after_ms,omitempty"` // how long it may be down before its replicas start on other nodes
+	DiskFault        string                 `protobuf:"bytes,170,opt,name=disk_fault,json=diskFault,proto3" json:"disk_fault,omitempty"`                   // its disk stalls, is full or refuses writes; empty: it works
+	DiskFaultSinceMs int64                  `protobuf:"varint,171,opt,name=disk_fault_since_ms,json=diskFaultSinceMs,proto3" json:"disk_fault_since_ms,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -6030,6 +6032,20 @@ func (x *NodeInfo) GetWays() []*Way {
 func (x *NodeInfo) GetReplaceAfterMs() int64 {
 	if x != nil {
 		return x.ReplaceAfterMs
+	}
+	return 0
+}
+
+func (x *NodeInfo) GetDiskFault() string {
+	if x != nil {
+		return x.DiskFault
+	}
+	return ""
+}
+
+func (x *NodeInfo) GetDiskFaultSinceMs() int64 {
+	if x != nil {
+		return x.DiskFaultSinceMs
 	}
 	return 0
 }
@@ -15664,6 +15680,7 @@ type ReportRequest struct {
 	Mesh            *MeshNode                `protobuf:"bytes,140,opt,name=mesh,proto3" json:"mesh,omitempty"`
 	Ways            []*Way                   `protobuf:"bytes,141,rep,name=ways,proto3" json:"ways,omitempty"`
 	MeshWaits       string                   `protobuf:"bytes,142,opt,name=mesh_waits,json=meshWaits,proto3" json:"mesh_waits,omitempty"` // why the node can't move into the mesh
+	DiskFault       string                   `protobuf:"bytes,175,opt,name=disk_fault,json=diskFault,proto3" json:"disk_fault,omitempty"` // see NodeInfo
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -16009,6 +16026,13 @@ func (x *ReportRequest) GetWays() []*Way {
 func (x *ReportRequest) GetMeshWaits() string {
 	if x != nil {
 		return x.MeshWaits
+	}
+	return ""
+}
+
+func (x *ReportRequest) GetDiskFault() string {
+	if x != nil {
+		return x.DiskFault
 	}
 	return ""
 }
@@ -27845,7 +27869,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12%\n" +
 	"\x05cause\x18\x02 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12\x1a\n" +
 	"\bnetworks\x18\x03 \x03(\tR\bnetworks\x12\x1a\n" +
-	"\bdoubtful\x18\x04 \x01(\bR\bdoubtful\"\xa6\v\n" +
+	"\bdoubtful\x18\x04 \x01(\bR\bdoubtful\"\xf6\v\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -27892,7 +27916,10 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\acut_off\x18R \x01(\v2\x10.shoal.v1.CutOffR\x06cutOff\x12'\n" +
 	"\x04mesh\x18\x8c\x01 \x01(\v2\x12.shoal.v1.MeshNodeR\x04mesh\x12\"\n" +
 	"\x04ways\x18\x8d\x01 \x03(\v2\r.shoal.v1.WayR\x04ways\x12)\n" +
-	"\x10replace_after_ms\x18\x96\x01 \x01(\x03R\x0ereplaceAfterMs\x1a9\n" +
+	"\x10replace_after_ms\x18\x96\x01 \x01(\x03R\x0ereplaceAfterMs\x12\x1e\n" +
+	"\n" +
+	"disk_fault\x18\xaa\x01 \x01(\tR\tdiskFault\x12.\n" +
+	"\x13disk_fault_since_ms\x18\xab\x01 \x01(\x03R\x10diskFaultSinceMs\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a?\n" +
@@ -28644,7 +28671,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xc5\x12\n" +
+	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xe5\x12\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
 	"\x05tasks\x18\x02 \x03(\v2\".shoal.v1.ReportRequest.TasksEntryR\x05tasks\x12\x1d\n" +
@@ -28701,7 +28728,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04mesh\x18\x8c\x01 \x01(\v2\x12.shoal.v1.MeshNodeR\x04mesh\x12\"\n" +
 	"\x04ways\x18\x8d\x01 \x03(\v2\r.shoal.v1.WayR\x04ways\x12\x1e\n" +
 	"\n" +
-	"mesh_waits\x18\x8e\x01 \x01(\tR\tmeshWaits\x1aN\n" +
+	"mesh_waits\x18\x8e\x01 \x01(\tR\tmeshWaits\x12\x1e\n" +
+	"\n" +
+	"disk_fault\x18\xaf\x01 \x01(\tR\tdiskFault\x1aN\n" +
 	"\n" +
 	"TasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +

@@ -82,6 +82,9 @@ func (s *Authority) JoinNode(ctx context.Context, req *shoalv1.JoinNodeRequest) 
 	if err := meshleader.PlaceJoiner(ctx, &n, cluster, s.self.Addr); err != nil {
 		return nil, err
 	}
+	if err := s.nodes.MakeRoom(n); err != nil {
+		return nil, err
+	}
 	n.Created = time.Now().UnixMilli()
 	n = s.nodes.WithLevel(n, req.Node.GetLevel(), req.Node.GetBuild())
 	res, err := s.h.Propose(ctx, state.Command{UpsertNode: &state.UpsertNode{Node: n}})
@@ -134,6 +137,9 @@ func (s *Authority) certify(ctx context.Context, n spec.Node, pub crypto.PublicK
 	}
 	t, cluster, err := s.h.Trust()
 	if err != nil {
+		return n, nil, err
+	}
+	if err := s.mayRenew(n, peer.CallerFrom(ctx)); err != nil {
 		return n, nil, err
 	}
 	root, err := leader.Signer(t)

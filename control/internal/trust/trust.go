@@ -19,6 +19,8 @@ type Authority struct {
 	nodes   *nodes.Nodes
 	monitor *liveness.Monitor
 
+	lapsing sync.Mutex // is held while the lapses are stored
+
 	mu         sync.Mutex
 	gossipSeen map[string]gossipSeen // by node: which keys of gossip it has
 	shows      map[string]string     // by node: digest of its certificate's root
@@ -50,7 +52,7 @@ func (s *Authority) Hear(n spec.Node, r *shoalv1.ReportRequest) {
 	s.gossipSeen[n.ID] = gossipSeen{newest: r.GetGossipKey(), used: r.GetGossipKeyUsed()}
 }
 
-// Lead takes the steps of both rotations.
+// Lead takes the steps of both rotations, and notes the certificates that expire.
 func (s *Authority) Lead(ctx context.Context) {
-	leader.Parts{leader.Loop(s.keepRoots), leader.Loop(s.keepGossipKeys)}.Lead(ctx)
+	leader.Parts{leader.Loop(s.keepRoots), leader.Loop(s.keepGossipKeys), leader.Loop(s.keepLapses)}.Lead(ctx)
 }

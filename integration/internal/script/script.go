@@ -61,6 +61,7 @@ var verbs = map[string]verb{
 	"cut":         {usage: "NODE [NODE] [one-way] [port=NUMBER]", run: (*scenario).cut},
 	"heal":        {run: (*scenario).heal},
 	"disk":        {usage: "NODE stalled|full|read-only|sound", run: (*scenario).disk},
+	"expire":      {usage: "SNAPSHOT NODE...", run: (*scenario).expire},
 	"wireguard":   {usage: "NODE...", run: (*scenario).wireGuard},
 	"look":        {usage: "WHAT [ARGUMENT...]", negated: program("look")},
 	"refuses":     {usage: "PATTERN COMMAND...", run: (*scenario).refuses},
