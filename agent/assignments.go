@@ -24,6 +24,7 @@ func (m *member) assign(a *assignment.Assignment) {
 	m.renewal.Wake()
 	m.certs.Wake()
 	m.cache.Changed()
+	m.disk.Suspect()
 	m.directory.TellGossip()
 	if relisted {
 		m.joinKnown()

@@ -16,7 +16,6 @@ func (m *member) diskFaults() []disk.Fault {
 		disk.FaultOf("disk", m.files.Err(), hint),
 		disk.FaultOf("assignment", m.cache.Fault(),
 			"tasks and network stay unchanged until a manager responds: start the agents of most managers"),
-		disk.FaultOf("disk", disk.Room(m.cfg.DataDir),
-			"free some space, for example with 'shoal image prune -a'; until then output of tasks is lost"),
+		disk.Watched(m.disk, m.cfg.DataDir),
 	)
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/shoalnet/shoal/agent/internal/checks"
+	"github.com/shoalnet/shoal/agent/internal/disk"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
@@ -30,6 +31,7 @@ func (a *Agent) doctor(ctx context.Context, full bool) *shoalv1.DoctorResponse {
 		return doctor.Run(ctx, n, append(list, a.checkOutside)...)
 	}
 	n.Self, n.Assignment, n.View = m.self.Get(), m.assigned.Get, m.data.View
+	n.DiskLate = !disk.Examine(ctx, m.disk)
 	leader := m.client
 	if user := access.Attributed(ctx); user.User != "" { // the findings quote only what the user may see
 		leader = a.cfg.gate.As(user).Control

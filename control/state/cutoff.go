@@ -117,6 +117,9 @@ func cutOffText(n *node) string { return cause.Text(n.CutOff.Cause) }
 // recall stops the replicas that were placed on a node before it was found to be cut off, if their slots can do
 // better. A replica that ran before the fault stays, because it serves its own node. recall reports whether it stopped any.
 func (p *planner) recall(sv *servicePlan) (stopped bool) {
+	if p.recallStalled(sv) {
+		return true
+	}
 	for i := range p.slots {
 		sp := &p.slots[i]
 		if sp.gone || sp.asleep || sp.best == nil || p.isolationAt(sp.best) == reachable || p.full() {

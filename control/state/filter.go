@@ -101,7 +101,7 @@ func (p *planner) takes(sv *servicePlan, i int) bool { return filtersOf(sv).pass
 
 // roomOn returns how many more replicas a node takes.
 func (p *planner) roomOn(sv *servicePlan, i int) int {
-	if !p.takes(sv, i) {
+	if !p.takes(sv, i) || diskRank(p.nodes[i]) > 0 {
 		return 0
 	}
 	most := int64(math.MaxInt32)

@@ -29,6 +29,9 @@ func (j replicatedJob) needs(_ *State, v *service, slot int) bool { return j.roo
 func (p *planner) job(sv *servicePlan) {
 	v := sv.v
 	sv.up = updater{UpdateConfig: policy(v)}
+	if p.recallStalled(sv) {
+		return
+	}
 	limit, active := v.concurrency(len(p.nodes)), 0
 	for _, t := range v.tasks { // also those that are just ending
 		if !t.Status.State.Ended() && !p.lost[t] {

@@ -55,6 +55,7 @@ func (s *State) upsertNode(c *UpsertNode) Result {
 		next.NanoCPUs, next.Memory, next.EngineLabels = in.NanoCPUs, in.Memory, in.EngineLabels
 		next.Encrypts, next.EncryptsWhy, next.EncryptionKeys = in.Encrypts, in.EncryptsWhy, in.EncryptionKeys
 		next.VolumePlugins, next.Mesh = in.VolumePlugins, in.Mesh
+		next.DiskFault, next.DiskFaultSince = in.DiskFault, in.DiskFaultSince
 		if s.rules >= LevelPaths {
 			next.ListenAddr, next.DataPathAddr = in.ListenAddr, in.DataPathAddr
 		}

@@ -209,7 +209,7 @@ func crowd(g, counts []int) []int {
 	return sizes
 }
 
-// pick chooses a node for one more task, of those that pass the filters: the least cut off, the slot's target, fewest tasks
+// pick chooses a node for one more task, of those that pass the filters: a disk that works, the least cut off, the slot's target, fewest tasks
 // of the service in its groups, fewest on itself, then the lowest load, then the lowest ID. Without one it
 // returns -1 and why.
 func (p *planner) pick(sv *servicePlan) (int, spec.Cause) {
@@ -231,7 +231,7 @@ func (p *planner) pick(sv *servicePlan) (int, spec.Cause) {
 		if p.nodes[i] == sv.target {
 			elsewhere = 0
 		}
-		key = in.of(append(key[:0], int(p.isolationOf(p.nodes[i], sv.nets)), elsewhere, failing), i)
+		key = in.of(append(key[:0], diskRank(p.nodes[i]), int(p.isolationOf(p.nodes[i], sv.nets)), elsewhere, failing), i)
 		key = append(key, sv.counts[i], p.load(networks, i))
 		if best < 0 || slices.Compare(key, bestKey) < 0 {
 			best, bestKey = i, slices.Clone(key)

@@ -31,7 +31,9 @@ func (list Faults) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	for _, f := range faults {
 		r.Add(f.Name, doctor.Error(f.Message, f.Hint))
 	}
-	if len(faults) == 0 {
+	if len(faults) == 0 && n.DiskLate {
+		r.Add("disk", doctor.Warn(fmt.Sprintf("the disk of %s is slow or stalls: it hasn't taken a write in %s", n.DataDir, lateAfter), repairHint))
+	} else if len(faults) == 0 {
 		r.Add("disk", doctor.OK("the agent's state is kept in "+n.DataDir))
 	}
 }

@@ -34,6 +34,9 @@ func (r *runner) prepare(
 	} else if made, err = r.create(ctx, &t, shared); err != nil {
 		return t, sb, err
 	}
+	if r.forsaken() && r.cancelled() {
+		return t, sb, errNotStarted
+	}
 	sb.Netns, sb.DNSPort = made.Netns, made.DNSPort
 	r.mu.Lock()
 	r.ns = sb.Netns

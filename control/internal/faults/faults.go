@@ -26,11 +26,13 @@ type Board struct {
 	mu       sync.Mutex
 	faults   map[string][]*shoalv1.ReportRequest_Fault // by node: what it last said it can't do
 	findings map[string]map[string]*shoalv1.Finding    // by node and task
+	disks    map[string]string                         // by node: the fault of its disk
 }
 
 var _ interface {
 	leader.Beginner
 	leader.Hearer
+	leader.Amender
 } = (*Board)(nil)
 
 // New returns an empty Board.
@@ -41,12 +43,14 @@ func (s *Board) Begin(uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.faults, s.findings = map[string][]*shoalv1.ReportRequest_Fault{}, map[string]map[string]*shoalv1.Finding{}
+	s.disks = map[string]string{}
 }
 
 // Hear takes a node's faults and findings.
 func (s *Board) Hear(n spec.Node, r *shoalv1.ReportRequest) {
 	s.failing(n.ID, Bounded(r.GetFaults()))
 	s.finds(n.ID, r.GetFindings())
+	s.hearDisk(n.ID, r)
 }
 
 // OfTask returns the finding about a task, or nil.

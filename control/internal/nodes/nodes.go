@@ -74,6 +74,10 @@ func (s *Nodes) List(st *state.State, req *shoalv1.ListNodesRequest) (*shoalv1.L
 		if text := pathText(st, n, info.Unreached); text != "" {
 			info.Message = strings.TrimPrefix(info.Message+"; "+text, "; ")
 		}
+		info.DiskFault = s.cfg.Faults.DiskOf(n)
+		if info.DiskFault != "" {
+			info.Message = strings.TrimPrefix(info.Message+"; "+info.DiskFault, "; ")
+		}
 		resp.Nodes = append(resp.Nodes, info)
 	}
 	return resp, err

@@ -53,7 +53,7 @@ type arrivals struct {
 func (a *arrivals) note(nodes []spec.Node, now time.Time) {
 	takers, came := make(map[string]uint64, len(nodes)), false
 	for i := range nodes {
-		if n := &nodes[i]; n.Status == spec.NodeReady && n.Availability == spec.AvailabilityActive && n.CutOff == nil {
+		if n := &nodes[i]; n.Status == spec.NodeReady && n.Availability == spec.AvailabilityActive && n.CutOff == nil && n.DiskFault == "" {
 			was, known := a.takers[n.ID]
 			takers[n.ID], came = n.Version, came || !known || was != n.Version
 		}

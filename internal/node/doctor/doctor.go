@@ -4,6 +4,9 @@ package doctor
 
 import (
 	"context"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
@@ -27,6 +30,8 @@ type Node struct {
 	// The fields below are set while the node is in a cluster.
 
 	Self identity.Identity
+	// DiskLate is true if the disk of DataDir doesn't answer. Run then goes on without the checks that wait for it.
+	DiskLate bool
 	// Assignment returns what the managers have assigned to the node, or nil.
 	Assignment func() *assignment.Assignment
 	// View returns what the node's kernel should have, or nil.
@@ -39,13 +44,36 @@ type Node struct {
 func Run(ctx context.Context, n *Node, checks ...Check) *shoalv1.DoctorResponse {
 	r := &Report{resp: &shoalv1.DoctorResponse{}}
 	for _, check := range checks {
-		check(ctx, n, r)
+		if n.DiskLate {
+			runBounded(ctx, check, n, r)
+		} else {
+			check(ctx, n, r)
+		}
 	}
 	if n.Self.InMesh() {
 		adviseInMesh(r.resp.GetChecks())
 	}
 	fold(r.resp.GetChecks(), n.Self.Name)
 	return r.resp
+}
+
+// checkWait is longer than a check waits for other nodes.
+const checkWait = listWait + 4*time.Second
+
+// runBounded runs a check that may wait for a disk, and leaves it out if it does.
+func runBounded(ctx context.Context, check Check, n *Node, r *Report) {
+	own, done := &Report{resp: &shoalv1.DoctorResponse{}}, make(chan struct{})
+	go func() { // ends when the disk answers
+		defer close(done)
+		check(ctx, n, own)
+	}()
+	select {
+	case <-done:
+		proto.Merge(r.resp, own.resp)
+	case <-ctx.Done():
+	case <-time.After(checkWait):
+		r.Add("disk", Warn("a check was left out, because it waits for the disk", "run 'shoal doctor' again when the disk answers"))
+	}
 }
 
 // adviseInMesh replaces the hints to open the nodes' ports, which in a mesh are all inside of its device.

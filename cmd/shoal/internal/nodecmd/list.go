@@ -93,7 +93,9 @@ func nodeLs(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if slices.ContainsFunc(nodes, func(n *shoalv1.NodeInfo) bool { return len(n.Unreached) > 0 || n.GetCutOff() != nil || learns(n) }) {
+			if slices.ContainsFunc(nodes, func(n *shoalv1.NodeInfo) bool {
+				return len(n.Unreached) > 0 || n.GetCutOff() != nil || n.GetDiskFault() != "" || learns(n)
+			}) {
 				l.Columns[len(l.Columns)-1].Wide = false // the message says what is lost, or yet to come
 			}
 			if slices.ContainsFunc(nodes, func(n *shoalv1.NodeInfo) bool { return n.GetMesh() != nil }) {
