@@ -42,8 +42,7 @@ func (c Cluster) unheardOf(ctx context.Context, on string, tasks []*shoalv1.Task
 		// An agent that doesn't run sends no gossip either.
 		_, err := c.Probe(ctx, t.Node, &shoalv1.ProbeRequest{Node: on})
 		if code := connect.CodeOf(err); code == connect.CodeUnavailable || code == connect.CodeDeadlineExceeded {
-			_, hint := c.silent(t.Node, err)
-			return &unheard{shortName(t), other.Name + " doesn't respond, so it or its agent is down", hint,
+			return &unheard{shortName(t), f.Message + ", or " + other.Name + " has just stopped", "if 'shoal node ls' still shows it as ready, " + f.Hint,
 				cause.New(cause.NodesSilent, cause.Nodes, cause.List(other.Name))}
 		}
 		return &unheard{shortName(t), f.Message, f.Hint,

@@ -53,7 +53,7 @@ func TestBlockedGossip(t *testing.T) {
 		}
 	}
 	agentRuns = false
-	if r, err := Run(t.Context(), c, "client", "web:80"); err != nil || !strings.Contains(r.Verdict, "node2 doesn't respond") || strings.Contains(r.Verdict, "blocked") {
-		t.Errorf("to a node without an agent: %+v, %v", r, err)
+	if r, err := Run(t.Context(), c, "client", "web:80"); err != nil || !strings.HasSuffix(r.Verdict, blocked+", or node2 has just stopped") || r.Cause.Code != cause.NodesSilent {
+		t.Errorf("to a node that doesn't answer calls: %+v, %v", r, err)
 	}
 }

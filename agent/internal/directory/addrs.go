@@ -46,7 +46,8 @@ func (d *Directory) ManagerAddrs() []string {
 func (d *Directory) ControlAddr(id string) (string, error) {
 	for _, p := range d.g.Load().Snapshot().Members {
 		if p.Peer.ID == id {
-			if p.Liveness == spec.PeerDead {
+			// Only gossip may be blocked, if the machine answers and the managers hear the agent.
+			if p.Liveness == spec.PeerDead && (!p.Away || !d.ready(id)) {
 				return "", fmt.Errorf("node %s is down", p.Name)
 			}
 			return netip.AddrPortFrom(p.Addr, uint16(p.ControlPort)).String(), nil
@@ -65,6 +66,12 @@ func (d *Directory) ControlAddr(id string) (string, error) {
 		}
 	}
 	return "", fmt.Errorf("this node doesn't know node %s", id)
+}
+
+// ready reports whether the managers have last called a node ready.
+func (d *Directory) ready(id string) bool {
+	a := d.cfg.Assignment()
+	return a != nil && slices.ContainsFunc(a.Nodes, func(n spec.Node) bool { return n.ID == id && n.Status == spec.NodeReady })
 }
 
 // Liveness returns this node's opinion of the others, for the manager on it.
