@@ -61,7 +61,8 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		cfg.Disk = diskwatch.New(cfg.DataDir, "")
 	}
 	m := &Manager{cfg: cfg, log: cfg.Log, fsm: newFSM(cfg.Log)}
-	m.host = &leader.Host{Store: replica{m}, Reports: leader.NewReports(m.fsm.read, cfg.Liveness, cfg.Tuning.FirstReports),
+	clock := add(m, leader.NewClock(replica{m}, &m.fsm.times, cfg.Log))
+	m.host = &leader.Host{Store: clock, Now: clock.Now, Reports: leader.NewReports(m.fsm.read, cfg.Liveness, cfg.Tuning.FirstReports),
 		Created: m.fsm.created, Log: cfg.Log}
 	wakeVoters := make(chan struct{}, 1)
 	var err error

@@ -20,8 +20,8 @@ func schedule(ctx context.Context, h *leader.Host, largeAbove int) {
 	var rest time.Time
 	fruitless := 0 // schedules in a row that changed nothing
 	for sleep.For(ctx, time.Until(rest)) {
+		now := h.Now()
 		changed := h.Changed()
-		now := time.Now().UnixMilli()
 		var ops []state.ScheduleOp
 		var next int64
 		h.Read(func(s *state.State) {
@@ -46,7 +46,7 @@ func schedule(ctx context.Context, h *leader.Host, largeAbove int) {
 		}
 		wait := time.Minute
 		if next > 0 {
-			wait = max(time.Until(time.UnixMilli(next)), time.Millisecond)
+			wait = max(time.Duration(next-now)*time.Millisecond, time.Millisecond)
 		}
 		t := time.NewTimer(wait)
 		select {

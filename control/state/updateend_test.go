@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -63,6 +64,22 @@ func TestRollbackOfCrashingVersionEnds(t *testing.T) {
 	c.must(Command{UpdateService: &UpdateService{Ref: id, Rollback: true}})
 	c.endsAfter(id, "V=1", 7*time.Second, spec.TaskFailed)
 	c.wantUpdate(id, spec.RollbackPaused, "rollback paused")
+}
+
+func TestBootIsNoCrash(t *testing.T) {
+	c, id := updateCluster(t, 1, 2, func(sp *spec.ServiceSpec) {
+		sp.Update = &spec.UpdateConfig{Parallelism: 1, Monitor: time.Second, Delay: time.Minute}
+	})
+	c.change(id, env("2"))
+	c.until("a new replica", func() bool { return c.versions(id)["V=2"] > 0 })
+	c.pass(10_000)
+	n := c.sorted()[0]
+	for _, t := range c.live(id) {
+		n.tasks[t.ID] = spec.TaskStatus{State: spec.TaskFailed, Cause: cause.New(cause.NodeRestarted), At: c.now}
+	}
+	c.reportAll(n)
+	c.settle()
+	c.wantUpdate(id, spec.UpdateCompleted, "update completed")
 }
 
 // A replica that had no node before a rollback is nothing that the rollback could wait for.

@@ -114,7 +114,8 @@ func (s *State) since() uint64 {
 
 // crashed reports whether a task's program has failed, and its node isn't the reason.
 func crashed(t *task) bool {
-	return t.Status.State != spec.TaskComplete && t.why().Code != cause.LeaseOver && t.recall == ""
+	code := t.why().Code
+	return t.Status.State != spec.TaskComplete && code != cause.LeaseOver && code != cause.NodeRestarted && t.recall == ""
 }
 
 // failure is a task of the update that failed in a slot, or found no place; nil: none

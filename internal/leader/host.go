@@ -28,6 +28,8 @@ type Store interface {
 // Host is what every part gets from its manager.
 type Host struct {
 	Store
+	// Now returns the time of day in Unix milliseconds, once the stored times fit it. See [Clock].
+	Now     func() int64
 	Reports *Reports
 	Created Creations
 	Log     *slog.Logger
