@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/dns/dnstest"
 	"github.com/shoalnet/shoal/integration/internal/differential"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/testkit/packets"
@@ -110,6 +111,7 @@ func TestLAN(t *testing.T) {
 	s.ok("node1", "shoal net create app")
 	s.part("replicas", office.replicas)
 	s.part("beside an overlay", office.besideOverlay)
+	s.part("reverse lookups", office.reverseLookups)
 	s.part("moves", office.moves)
 	s.eventually(slow(10*time.Second), func() error {
 		for _, n := range s.Nodes() {
@@ -202,6 +204,25 @@ func (s office) besideOverlay() {
 		s.Errorf("the task has left the LAN, and has\n%s", links)
 	}
 	s.answers(t, s.outsideNetns(), time.Second, "172.30.0.1:8080")
+}
+
+// reverseLookups: the LAN's resolver names its other machines, and Shoal names the tasks, also for a task of an overlay.
+func (s office) reverseLookups() {
+	const printer = "172.30.0.77"
+	var pc net.PacketConn
+	s.must(nl.Do(s.outsideNetns(), func() (err error) { pc, err = net.ListenPacket("udp4", outsideAddr+":53"); return err }))
+	dnstest.Resolver(s.T, pc, "printer.office.test", netip.MustParseAddr(printer), 0)
+	for _, network := range []string{"lan", "app"} {
+		s.ok("node1", "shoal run -d --name on-%s --node node2 --network %[1]s --dns %s -- sleep 1d", network, outsideAddr)
+		defer s.ok("node1", "shoal rm -f on-%s", network)
+		s.wantIn("the printer, to a task on "+network, s.ok("node1", "shoal exec on-%s getent hosts %s", network, printer), "printer.office.test")
+	}
+	s.ok("node1", "shoal run -d --name other --node node3 --network lan -- sleep 1d")
+	defer s.ok("node1", "shoal rm -f other")
+	addr, _, _ := strings.Cut(s.task("other").Attachments[0].Addrs[0], "/")
+	s.eventually(slow(10*time.Second), func() error {
+		return contains(s.on("node1", "shoal", "exec", "on-lan", "getent", "hosts", addr).out, "other.lan.")
+	})
 }
 
 // moves keeps a replica's address through a drain, and a node that is cut off and returns.

@@ -10,7 +10,7 @@ import (
 	mdns "github.com/miekg/dns"
 )
 
-// Resolver answers questions for addresses by UDP until the test ends. It knows one name,
+// Resolver answers questions for addresses by UDP until the test ends. It knows one name, also in reverse,
 // and says of all others that there are none, for a good while. It changes names to lower
 // case, and takes its time for the one it knows.
 func Resolver(t testing.TB, pc net.PacketConn, name string, addr netip.Addr, takes time.Duration) {
@@ -20,7 +20,10 @@ func Resolver(t testing.TB, pc net.PacketConn, name string, addr netip.Addr, tak
 		q := &r.Question[0]
 		q.Name = strings.ToLower(q.Name)
 		m := new(mdns.Msg).SetReply(r)
+		reverse, _ := mdns.ReverseAddr(addr.String()) // no question has the name ""
 		switch {
+		case q.Name == reverse && q.Qtype == mdns.TypePTR:
+			m.Answer = []mdns.RR{&mdns.PTR{Hdr: mdns.RR_Header{Name: q.Name, Rrtype: mdns.TypePTR, Class: mdns.ClassINET, Ttl: 300}, Ptr: name + "."}}
 		case q.Name != name+".":
 			m.Rcode = mdns.RcodeNameError
 			m.Ns = []mdns.RR{&mdns.SOA{Hdr: mdns.RR_Header{Name: ".", Rrtype: mdns.TypeSOA, Class: mdns.ClassINET, Ttl: 900}, Ns: "a.", Mbox: "b.", Minttl: 900}}

@@ -29,6 +29,7 @@ type Change struct {
 type (
 	network struct {
 		ID, Name string
+		Driver   string `json:",omitempty"`
 		Gateways []netip.Addr
 		Subnets  []netip.Prefix
 	}
@@ -84,9 +85,10 @@ func (s *Sender) Next(v *spec.View, nodes []spec.Node) *Change {
 		*s = Sender{complete: true}
 	}
 	c.Networks = changed(&s.networks, mapped(v.WithLANs(), func(n *spec.Network) network {
-		return network{n.ID, n.Name, n.Gateways, n.Subnets}
+		return network{n.ID, n.Name, n.Driver, n.Gateways, n.Subnets}
 	}), func(a, b network) bool {
-		return a.ID == b.ID && a.Name == b.Name && slices.Equal(a.Gateways, b.Gateways) && slices.Equal(a.Subnets, b.Subnets)
+		return a.ID == b.ID && a.Name == b.Name && a.Driver == b.Driver &&
+			slices.Equal(a.Gateways, b.Gateways) && slices.Equal(a.Subnets, b.Subnets)
 	})
 	equal := func(a, b node) bool { return a == b }
 	c.Peers = changed(&s.peers, mapped(v.Peers, func(p *spec.Peer) node {
@@ -142,7 +144,7 @@ func (t *Table) Apply(c *Change, zone *dns.Zone) *dns.Zone {
 		v.Catalog, v.Roster = nil, nil
 	}
 	v.Networks = merged(v.Networks, c.Networks, c.Partial, func(n *network) spec.Network {
-		return spec.Network{ID: n.ID, Name: n.Name, Gateways: n.Gateways, Subnets: n.Subnets}
+		return spec.Network{ID: n.ID, Name: n.Name, Driver: n.Driver, Gateways: n.Gateways, Subnets: n.Subnets}
 	}, func(n spec.Network) string { return n.ID })
 	v.Peers = merged(v.Peers, c.Peers, c.Partial, func(n *node) spec.Peer {
 		p := spec.Peer{ID: n.ID, Name: n.Name}
