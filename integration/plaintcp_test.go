@@ -48,6 +48,19 @@ func TestPlainTCPUnderFaults(t *testing.T) {
 	w.servesProxy()
 }
 
+// TestPlainTCPKeepsLastData: the end of a connection overtakes none of its data, although the tunnel and plain TCP take
+// different times.
+func TestPlainTCPKeepsLastData(t *testing.T) {
+	long(t)
+	needFastPath(t)
+	t.Parallel()
+	w := newPlainLab(t, "pe")
+	w.resetsWithoutData()
+	lengthen := w.detour()
+	w.keepsLastData(lengthen)
+	w.keepsLastDataWhileLeaving(lengthen)
+}
+
 // TestPlainTCPOverIPv6: nodes that have only IPv6 carry both versions.
 func TestPlainTCPOverIPv6(t *testing.T) {
 	long(t)

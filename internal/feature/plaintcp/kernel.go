@@ -106,18 +106,23 @@ type Status struct {
 	Strayed uint32 // counts packets with new data that took the tunnel
 	// Sent and Received count the bytes of the outer connection, and Resent those that this side has repeated.
 	Sent, Received, Resent uint64
+	// Underway is for how much longer sent data may be on its way. It is 0 once that data has arrived, or counts as lost.
+	Underway time.Duration
 }
 
 // Carrier is an outer connection in the hands of the programs. It is for one goroutine at a time.
 type Carrier interface {
 	Status() Status
-	// Changed tells that Status may have another Heard or End.
+	// Changed tells that Status may have another Heard or End, or that Release may have a reset to send.
 	Changed() <-chan struct{}
 	// Keepalive sends a packet without data. With ahead, its sequence number is far ahead. Firewalls then accept
 	// acknowledgements of the data that has taken the tunnel.
 	Keepalive(s Stage, ahead bool) error
 	// Stop leaves all further packets to the tunnel. Those that arrive are still delivered.
 	Stop()
-	// Close resets the outer connection, and forgets it.
+	// Release sends the inner connection's reset by the tunnel, if the programs have held one back. They do that while
+	// data is Underway, also after Stop.
+	Release() error
+	// Close resets the outer connection, and forgets it. It includes Release.
 	Close() error
 }

@@ -22,6 +22,9 @@ import (
 // aheadBy is how far ahead a keepalive can be: a quarter of its window.
 const aheadBy = 1 << 28
 
+// stopped is set in the number of an inner connection whose packets stay in the tunnel. bpf/plain.c has the same.
+const stopped = 1 << 31
+
 // carrier implements plaintcp.Carrier.
 type carrier struct {
 	hub           *hub
@@ -30,6 +33,7 @@ type carrier struct {
 	inner, outer  plainKey
 	start         plaintcp.Position // of the socket
 	changed       chan struct{}     // size 1
+	released      uint32            // the count of the last reset that Release has sent
 }
 
 // Carry implements plaintcp.Kernel.
@@ -54,7 +58,7 @@ func (k *Kernel) Carry(ctx context.Context, conn net.Conn, t plaintcp.Terms) (pl
 	v := plainConn{
 		Inner: keyOf(t.Dst, t.Src, 0, 0).Flow, Outer: keyOf(c.local, c.remote, 0, 0).Flow, Card: uint32(card),
 		Shift: outer.Seq - t.Seq, PeerShift: outer.Ack - t.Ack, Size: uint32(t.Size), Secret: t.Secret,
-		Sent: t.Seq, Acked: t.Ack, Got: t.Ack, PeerAcked: t.Seq,
+		Sent: t.Seq, Acked: t.Ack, Got: t.Ack, PeerAcked: t.Seq, Carried: t.Seq, Arrived: t.Seq,
 	}
 	macs := slices.Concat(spec.VTEPMAC(t.Self), spec.VTEPMAC(t.Node))
 	for i := range v.Macs {
@@ -118,11 +122,16 @@ func (h *hub) add(c *carrier, f plaintcp.Flow, v plainConn) error {
 // forget deletes those of the keys that lead to this carrier. The hub's lock is held.
 func (c *carrier) forget(keys ...plainKey) {
 	for _, key := range keys {
-		var number uint32
-		if numbers := c.hub.objects.PlainNumbers; !c.hub.closed && numbers.Lookup(&key, &number) == nil && number == c.number {
-			_ = numbers.Delete(&key) // it fails only if the key is gone
+		if c.has(key) {
+			_ = c.hub.objects.PlainNumbers.Delete(&key) // it fails only if the key is gone
 		}
 	}
+}
+
+// has reports whether a key leads to this carrier. The hub's lock is held.
+func (c *carrier) has(key plainKey) bool {
+	var number uint32
+	return !c.hub.closed && c.hub.objects.PlainNumbers.Lookup(&key, &number) == nil && number&^stopped == c.number
 }
 
 // read returns what the programs have. The hub's lock is held.
@@ -145,7 +154,7 @@ func (c *carrier) Status() plaintcp.Status {
 	}
 	return plaintcp.Status{
 		Heard: plaintcp.Stage(v.Stage), Silence: time.Duration(now.Nano() - int64(v.HeardAt)), End: plaintcp.End(v.End), Done: v.Done != 0,
-		Strayed: v.Strayed, Sent: v.BytesOut, Received: v.BytesIn, Resent: v.Resent,
+		Strayed: v.Strayed, Sent: v.BytesOut, Received: v.BytesIn, Resent: v.Resent, Underway: v.underway(now),
 	}
 }
 
@@ -173,9 +182,7 @@ func (c *carrier) send(change func(*keepalive)) error {
 		k.seq, k.ack = c.start.Seq, c.start.Ack
 	}
 	change(&k)
-	frame := k.frame()
-	to := &unix.SockaddrLinklayer{Ifindex: toHost, Protocol: binary.NativeEndian.Uint16(frame[12:])}
-	if err := unix.Sendto(c.hub.packets, frame, 0, to); err != nil {
+	if err := c.hub.send(toHost, k.frame()); err != nil {
 		return fmt.Errorf("send a keepalive: %w", err)
 	}
 	return nil
@@ -184,7 +191,9 @@ func (c *carrier) send(change func(*keepalive)) error {
 func (c *carrier) Stop() {
 	c.hub.mu.Lock()
 	defer c.hub.mu.Unlock()
-	c.forget(c.inner)
+	if c.has(c.inner) && c.hub.objects.PlainNumbers.Put(&c.inner, c.number|stopped) != nil {
+		c.forget(c.inner)
+	}
 }
 
 func (c *carrier) Close() error {
@@ -197,5 +206,5 @@ func (c *carrier) Close() error {
 	}
 	err := c.send(func(k *keepalive) { k.reset = true })
 	c.forget(c.inner, c.outer)
-	return errors.Join(err, h.table.Change(func(t *nft.Tx) { t.DelElems(outerMap, nft.Key(element(c.remote, c.local, 0).Key)) }))
+	return errors.Join(err, c.release(), h.table.Change(func(t *nft.Tx) { t.DelElems(outerMap, nft.Key(element(c.remote, c.local, 0).Key)) }))
 }

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,8 +19,11 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
-// toHost is the index of the hub's end of the link to the host.
-const toHost = 2
+// Indices of the hub's devices.
+const (
+	loopback = 1
+	toHost   = 2 // its end of the link to the host
+)
 
 var errNoModule = errors.New("the kernel lacks the module nft_fwd_netdev")
 
@@ -33,7 +37,7 @@ type hub struct {
 	undo    []func() error // closes what open has made, last first
 	ns      netns.NsHandle
 	devices *netlink.Handle
-	packets int // a packet socket, for keepalives
+	packets int // a packet socket, for keepalives and resets
 	hostEnd int // index of reserved.DevPlainHost
 	objects plainObjects
 	asking  bool
@@ -56,6 +60,9 @@ func (h *hub) open(table string) error {
 	}
 	if err := h.load(); err != nil {
 		return fmt.Errorf("load the eBPF programs: %w", err)
+	}
+	if err := setUp(h.devices, &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: loopback}}, h.objects.ShoalPlainRelease); err != nil {
+		return fmt.Errorf("set up the hub's loopback device: %w", err)
 	}
 	events, err := ringbuf.NewReader(h.objects.PlainEvents)
 	if err != nil {
@@ -119,6 +126,11 @@ func (h *hub) load() error {
 	}
 	h.undo = append(h.undo, h.objects.Close)
 	return nil
+}
+
+// send sends a frame by one of the hub's devices.
+func (h *hub) send(device int, frame []byte) error {
+	return unix.Sendto(h.packets, frame, 0, &unix.SockaddrLinklayer{Ifindex: device, Protocol: binary.NativeEndian.Uint16(frame[12:])})
 }
 
 // close lets the namespace go. The kernel then removes the links to the networks.

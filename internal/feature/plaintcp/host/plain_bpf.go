@@ -55,10 +55,25 @@ type plainConn struct {
 	End       uint32
 	Done      uint32
 	Strayed   uint32
+	Carried   uint32
+	Arrived   uint32
+	Held      struct {
+		_      structs.HostLayout
+		Count  uint32
+		Seq    uint32
+		Ack    uint32
+		Hash   uint32
+		Window uint16
+		Flags  uint8
+		Ttl    uint8
+		Tos    uint8
+		_      [3]byte
+	}
 	_         [4]byte
 	HeardAt   uint64
 	DataAt    uint64
 	TunnelAt  uint64
+	CarriedAt uint64
 	BytesOut  uint64
 	BytesIn   uint64
 	Resent    uint64
@@ -104,23 +119,24 @@ type plainTally struct {
 //
 // Used for safe lookups in a Collection or CollectionSpec.
 const (
-	plainMapPlainBusy       = "plain_busy"
-	plainMapPlainConns      = "plain_conns"
-	plainMapPlainEvents     = "plain_events"
-	plainMapPlainNumbers    = "plain_numbers"
-	plainMapPlainTallies    = "plain_tallies"
-	plainProgShoalPlainExit = "shoal_plain_exit"
-	plainProgShoalPlainIn   = "shoal_plain_in"
-	plainProgShoalPlainOut  = "shoal_plain_out"
-	plainVarCookie          = "cookie"
-	plainVarHold            = "hold"
-	plainVarMarkAlive       = "mark_alive"
-	plainVarMarkArrived     = "mark_arrived"
-	plainVarMarkMerged      = "mark_merged"
-	plainVarMarkReturned    = "mark_returned"
-	plainVarToHost          = "to_host"
-	plainVarToMerge         = "to_merge"
-	plainVarUnusedEvent     = "unused_event"
+	plainMapPlainBusy          = "plain_busy"
+	plainMapPlainConns         = "plain_conns"
+	plainMapPlainEvents        = "plain_events"
+	plainMapPlainNumbers       = "plain_numbers"
+	plainMapPlainTallies       = "plain_tallies"
+	plainProgShoalPlainExit    = "shoal_plain_exit"
+	plainProgShoalPlainIn      = "shoal_plain_in"
+	plainProgShoalPlainOut     = "shoal_plain_out"
+	plainProgShoalPlainRelease = "shoal_plain_release"
+	plainVarCookie             = "cookie"
+	plainVarHold               = "hold"
+	plainVarMarkAlive          = "mark_alive"
+	plainVarMarkArrived        = "mark_arrived"
+	plainVarMarkMerged         = "mark_merged"
+	plainVarMarkReturned       = "mark_returned"
+	plainVarToHost             = "to_host"
+	plainVarToMerge            = "to_merge"
+	plainVarUnusedEvent        = "unused_event"
 )
 
 // loadPlain returns the embedded CollectionSpec for plain.
@@ -165,9 +181,10 @@ type plainSpecs struct {
 //
 // It can be passed ebpf.CollectionSpec.Assign.
 type plainProgramSpecs struct {
-	ShoalPlainExit *ebpf.ProgramSpec `ebpf:"shoal_plain_exit"`
-	ShoalPlainIn   *ebpf.ProgramSpec `ebpf:"shoal_plain_in"`
-	ShoalPlainOut  *ebpf.ProgramSpec `ebpf:"shoal_plain_out"`
+	ShoalPlainExit    *ebpf.ProgramSpec `ebpf:"shoal_plain_exit"`
+	ShoalPlainIn      *ebpf.ProgramSpec `ebpf:"shoal_plain_in"`
+	ShoalPlainOut     *ebpf.ProgramSpec `ebpf:"shoal_plain_out"`
+	ShoalPlainRelease *ebpf.ProgramSpec `ebpf:"shoal_plain_release"`
 }
 
 // plainMapSpecs contains maps before they are loaded into the kernel.
@@ -252,9 +269,10 @@ type plainVariables struct {
 //
 // It can be passed to loadPlainObjects or ebpf.CollectionSpec.LoadAndAssign.
 type plainPrograms struct {
-	ShoalPlainExit *ebpf.Program `ebpf:"shoal_plain_exit"`
-	ShoalPlainIn   *ebpf.Program `ebpf:"shoal_plain_in"`
-	ShoalPlainOut  *ebpf.Program `ebpf:"shoal_plain_out"`
+	ShoalPlainExit    *ebpf.Program `ebpf:"shoal_plain_exit"`
+	ShoalPlainIn      *ebpf.Program `ebpf:"shoal_plain_in"`
+	ShoalPlainOut     *ebpf.Program `ebpf:"shoal_plain_out"`
+	ShoalPlainRelease *ebpf.Program `ebpf:"shoal_plain_release"`
 }
 
 func (p *plainPrograms) Close() error {
@@ -262,6 +280,7 @@ func (p *plainPrograms) Close() error {
 		p.ShoalPlainExit,
 		p.ShoalPlainIn,
 		p.ShoalPlainOut,
+		p.ShoalPlainRelease,
 	)
 }
 

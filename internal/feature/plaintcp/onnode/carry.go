@@ -12,6 +12,7 @@ import (
 const (
 	keepaliveEvery = 200 * time.Millisecond
 	linger         = 200 * time.Millisecond // for the other side's last packets
+	longestLinger  = time.Second            // if the other side doesn't say that it has stopped
 )
 
 // carry has the programs use an outer connection, and returns when they have stopped. inner is where this side of the
@@ -88,9 +89,31 @@ func (p *Part) keep(c *flow, carrier plaintcp.Carrier) error {
 // that it never gets a packet of the programs.
 func (p *Part) leave(conn net.Conn, carrier plaintcp.Carrier) {
 	_ = carrier.Keepalive(plaintcp.Leaving, false) // else the other side notices the silence
-	time.Sleep(linger)
+	err := drain(carrier)
 	_ = conn.Close()
-	if err := carrier.Close(); err != nil {
+	if err = errors.Join(err, carrier.Close()); err != nil {
 		p.cfg.Log.Debug("can't end an outer connection of plain TCP cleanly", "error", err)
+	}
+}
+
+// drain returns when a stopped outer connection has no data on its way in either direction. It releases the inner
+// connection's reset as soon as that can't overtake any.
+func drain(carrier plaintcp.Carrier) (err error) {
+	for start := time.Now(); ; {
+		s, limit := carrier.Status(), linger
+		if s.Heard == plaintcp.Confirmed && s.End != plaintcp.Reset {
+			limit = longestLinger
+		}
+		wait := s.Underway
+		if wait == 0 {
+			err, wait = errors.Join(err, carrier.Release()), limit-time.Since(start)
+		}
+		if wait <= 0 {
+			return err
+		}
+		select {
+		case <-carrier.Changed():
+		case <-time.After(wait):
+		}
 	}
 }

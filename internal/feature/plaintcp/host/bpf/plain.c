@@ -8,6 +8,7 @@ const volatile __u32 to_host; // index of the hub's device that leads to the hos
 const volatile __u32 mark_returned, mark_arrived, mark_alive, mark_merged, to_merge; // see package reserved
 
 #define CONNS 1024 // plaintcp.MaxConns
+#define STOPPED (1u << 31) // in an inner connection's number: its packets stay in the tunnel; carrier.go has the same
 #define MS 1000000ull
 #define PACKET_OTHERHOST 3
 
@@ -22,6 +23,7 @@ const volatile __u32 mark_returned, mark_arrived, mark_alive, mark_merged, to_me
 #define BUSY_RATE 2 // bytes in a microsecond
 #define BUSY_AFTER (250 * MS)
 #define ASK_EVERY (1000 * MS)
+#define LONGEST_TRIP (500 * MS) // data that is unacknowledged for so long counts as lost; resets.go has the same
 
 // What a keepalive says: plaintcp.Stage.
 enum stage { UNHEARD, CALLING, CONFIRMED, LEAVING };
@@ -34,6 +36,14 @@ struct key {
 	struct flow6 flow;
 	__u32 link; // of the network; 0: an outer connection
 	__u32 node;
+};
+
+// reset is an inner connection's reset that waits for the data before it.
+struct reset {
+	__u32 count; // changes with the rest; 0: there was none
+	__u32 seq, ack, hash;
+	__u16 window;
+	__u8 flags, ttl, tos;
 };
 
 // conn pairs an inner and an outer connection. Its sequence numbers are the inner ones. CPUs may overwrite each
@@ -54,7 +64,9 @@ struct conn {
 	__u32 end;
 	__u32 done;    // this side has sent its FIN
 	__u32 strayed; // counts packets with new data that took the tunnel
-	__u64 heard_at, data_at, tunnel_at;
+	__u32 carried, arrived; // the end of this side's data in the outer connection, and of all that is known to have arrived
+	struct reset held;
+	__u64 heard_at, data_at, tunnel_at, carried_at;
 	__u64 bytes_out, bytes_in, resent;
 };
 
@@ -92,7 +104,7 @@ struct {
 	__type(value, __u64);
 } plain_busy SEC(".maps");
 
-// event tells the agent that a conn has another stage or an end, or that an inner connection is busy.
+// event tells the agent that a conn has another stage, an end or a reset to send, or that an inner connection is busy.
 struct event {
 	__u32 number; // of the conn; CONNS: the rest is set
 	struct key key;
@@ -162,7 +174,7 @@ static __always_inline long count(const struct key *key, const struct segment *s
 // take the tunnel. So a retransmission and its answer get through, whatever happens to the outer connection.
 static __always_inline bool advances(struct conn *c, __u32 number, const struct segment *s, __u64 now)
 {
-	if (s->flags & (SYN | RST)) {
+	if (s->flags & SYN) {
 		end(c, number, FINISHED);
 		return false;
 	}
@@ -208,6 +220,37 @@ static __always_inline bool fits(struct conn *c, const struct segment *s, __u64 
 	return s->tcp.window != bpf_htons(KEEPALIVE_WINDOW);
 }
 
+// has_arrived notes that the other side has this side's data up to a sequence number.
+static __always_inline void has_arrived(struct conn *c, __u32 number, __u32 seq)
+{
+	if (!after(seq, c->arrived) || !within(seq, c->sent, NEAR))
+		return;
+	c->arrived = seq;
+	if (c->held.count && !after(c->carried, seq))
+		tell(number);
+}
+
+// holds keeps a reset back that could overtake data in the outer connection, because nothing repeats data after a reset.
+// The agent sends the reset when that data has arrived or is lost. Of several resets, it sends the furthest.
+static __always_inline bool holds(struct __sk_buff *skb, struct conn *c, __u32 number, const struct segment *s, __u64 now)
+{
+	if (!within(s->seq, c->sent, NEAR))
+		return false;
+	// A further reset without ACK answers a packet of the other side, and repeats its acknowledgement (RFC 9293, section
+	// 3.10.7.1). That packet may have taken the tunnel.
+	if (c->held.count && !(s->flags & ACK))
+		has_arrived(c, number, s->seq);
+	if (!after(c->carried, c->arrived) || since(now, c->carried_at) >= LONGEST_TRIP)
+		return false;
+	if (!c->held.count || after(s->seq, c->held.seq)) {
+		c->held = (struct reset){c->held.count, s->seq, s->ack, skb->hash, bpf_ntohs(s->tcp.window), s->flags, s->ttl, s->tos};
+		asm volatile("" ::: "memory"); // the agent reads the rest when the count has changed
+		c->held.count++;
+		tell(number);
+	}
+	return true;
+}
+
 static __always_inline int give_back(struct __sk_buff *skb)
 {
 	skb->mark = mark_returned;
@@ -231,15 +274,20 @@ int shoal_plain_out(struct __sk_buff *skb)
 	if (read_segment(skb, &s) != skb->len)
 		return give_back(skb);
 	key.flow = s.flow;
-	const __u32 *number = bpf_map_lookup_elem(&plain_numbers, &key);
-	struct conn *c = number ? bpf_map_lookup_elem(&plain_conns, number) : NULL;
-	if (!c) {
+	const __u32 *found = bpf_map_lookup_elem(&plain_numbers, &key);
+	__u32 entry = found ? *found : CONNS, number = entry & ~STOPPED;
+	struct conn *c = bpf_map_lookup_elem(&plain_conns, &number);
+	__u64 now = bpf_ktime_get_coarse_ns();
+	if (c && s.flags & RST) {
+		end(c, number, FINISHED);
+		return holds(skb, c, number, &s, now) ? TC_ACT_STOLEN : give_back(skb);
+	}
+	if (!c || entry & STOPPED) {
 		if (skb->gso_size)
 			count(&key, &s);
 		return give_back(skb);
 	}
-	__u64 now = bpf_ktime_get_coarse_ns();
-	if (!advances(c, *number, &s, now))
+	if (!advances(c, number, &s, now))
 		return give_back(skb);
 	if (!fits(c, &s, now)) {
 		if (s.data || s.flags & FIN)
@@ -251,8 +299,27 @@ int shoal_plain_out(struct __sk_buff *skb)
 				 bpf_htons((s.ttl ^ USUAL_TTL) << 8 | (s.tos & ~ECN_BITS)), OUTER_TTL, s.tos & ECN_BITS};
 	if (!convert(skb, &s, &to))
 		return TC_ACT_SHOT;
-	c->bytes_out += s.data;
+	if (s.data) {
+		c->bytes_out += s.data;
+		c->carried = s.seq + s.data;
+		c->carried_at = now;
+	}
 	return bpf_redirect_peer(to_host, 0);
+}
+
+// shoal_plain_release is at the ingress of the hub's loopback device. It gives the tunnel a reset that the agent sends
+// there, with its conn's number as the mark.
+SEC("tc")
+int shoal_plain_release(struct __sk_buff *skb)
+{
+	__u32 number = skb->mark;
+	const struct conn *c = bpf_map_lookup_elem(&plain_conns, &number);
+	if (!c)
+		return TC_ACT_SHOT;
+	if (c->held.hash) // it chooses the tunnel's source port, and so the path
+		bpf_set_hash(skb, c->held.hash);
+	skb->mark = mark_returned;
+	return bpf_redirect_peer(c->link, 0);
 }
 
 // shoal_plain_exit is at the ingress of the host's end of the link to the hub.
@@ -269,9 +336,9 @@ static __always_inline void hears(struct conn *c, __u32 number, const struct seg
 	__u32 stage = bpf_ntohl(s->tsecr);
 	if (after(seq, c->got))
 		c->got = seq;
-	if (stage == LEAVING) {
+	if (stage == LEAVING)
 		end(c, number, LEFT);
-	} else if (stage > c->stage && stage < LEAVING) {
+	if (stage > c->stage && stage <= LEAVING) {
 		c->stage = stage;
 		tell(number);
 	}
@@ -325,6 +392,7 @@ int shoal_plain_in(struct __sk_buff *skb)
 	if (keepalive ? !stamped : !is_due(c, &s, seq, ack))
 		return TC_ACT_SHOT;
 	c->heard_at = bpf_ktime_get_coarse_ns();
+	has_arrived(c, *number, ack);
 	if (keepalive)
 		hears(c, *number, &s, seq);
 
