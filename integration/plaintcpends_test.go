@@ -22,7 +22,8 @@ import (
 // The packets of the two ways between the nodes, in the terms of nftables.
 var plainWays = map[string][]string{"plain": {"tcp dport 4789", "tcp sport 4789"}, "tunnel": {"udp dport 4789"}}
 
-// detour gives the router a delay line. It returns a function that makes one way longer than the other.
+// detour gives the router a delay line. It returns a function that makes one way longer than the other, or
+// with "" neither.
 func (w plainLab) detour() (lengthen func(way string, by time.Duration)) {
 	socket := filepath.Join(w.TempDir(), "line")
 	ctx, stop := context.WithCancel(context.Background())
@@ -174,17 +175,25 @@ func (w plainLab) onceInPlain() func(read int) bool {
 // keepsLastData: an answer arrives before the end of its connection, whichever way is longer, and whichever side ends.
 func (w plainLab) keepsLastData(lengthen func(way string, by time.Duration)) {
 	for _, way := range []string{"plain", "tunnel"} {
-		lengthen(way, 5*time.Millisecond)
 		for _, e := range plainEndings {
 			var results []error
 			for i, route := range []int{routeFar, routeFar, routeVIP, routeIPv6, routeOtherNode, routeOtherNode} {
+				// A longer tunnel could keep a connection from getting busy. So the delay begins in plain TCP.
+				lengthen("", 0)
 				c := w.connected(route)
 				if route == routeOtherNode { // with these cards, only a download takes it out of the tunnel
 					l := &plainLoad{c, []*packets.Stream{packets.StartStream(c.server, c.client)}}
 					w.await("a download", l, "plain", soon())
 					w.pause("a download", l)
 				}
-				results = append(results, e.lastWords(c.turned(i%2 == 1), w.onceInPlain()))
+				inPlain, end := w.onceInPlain(), 0
+				results = append(results, e.lastWords(c.turned(i%2 == 1), func(read int) bool {
+					if end == 0 && inPlain(read) {
+						lengthen(way, 5*time.Millisecond)
+						end = read + 1<<20
+					}
+					return end > 0 && read >= end
+				}))
 			}
 			w.tally(fmt.Sprintf("the way %q is longer, and a side %s", way, e.name), results)
 		}
