@@ -101,6 +101,21 @@ func tooBig(v6 bool) nft.Rule {
 	return r(nft.NFProto(v6), nft.L4Proto(proto), nft.Of(nft.LoadTransport(1, 0, uint32(len(head))), &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: head}))
 }
 
+// routersOutside returns the rules for "fragmentation needed" of a router outside whose address is also one of the
+// network, like 10.0.0.1. The ovns would drop a packet from its gateway or a VIP, and the task would never learn the
+// path's MTU. So the error gets the source address of the connection's other end, which it quotes.
+func routersOutside(o overlay.Filter) (rules []nft.Rule) {
+	const quotedDestination, source, checksum = 8 + 16, 12, 10 // offsets in the ICMP message, and in the IP header
+	rewrite := nft.Of(nft.LoadTransport(1, quotedDestination, 4), &expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: 1,
+		Base: expr.PayloadBaseNetworkHeader, Offset: source, Len: 4, CsumType: expr.CsumTypeInet, CsumOffset: checksum})
+	for _, p := range overlay.ParsePrefixes(o.Subnets) {
+		if o.Out && p.Addr().Is4() {
+			rules = append(rules, r(tooBig(false), nft.IIF(overlay.OutDev), saddr(p), ctEstablished, rewrite))
+		}
+	}
+	return rules
+}
+
 // ---- the ovns ----
 
 const (
@@ -144,7 +159,7 @@ var linkLocal6 = netip.MustParsePrefix("fe80::/10")
 func filterRules(o overlay.Filter) nft.Ruleset {
 	task := overlay.PortPrefix + "*"
 	vx, out := overlay.VXLANDev, overlay.OutDev
-	entry := []nft.Rule{r(nft.IIFNot(vx), nft.Accept)}
+	entry := append(routersOutside(o), r(nft.IIFNot(vx), nft.Accept))
 	for _, p := range overlay.ParsePrefixes(o.Subnets) {
 		entry = append(entry, r(saddr(p), nft.Accept))
 	}

@@ -54,7 +54,7 @@ type Hook struct {
 var (
 	// Package overlay/vxlan.
 	Source    = Hook{Network, TableOverlay, "source", Filter, Prerouting, -450, "drops what a task sends with an address that is not its own, before fragments are joined"}
-	Entry     = Hook{Network, TableOverlay, "entry", Filter, Prerouting, -151, "drops what other nodes send with an address that is not of the network"}
+	Entry     = Hook{Network, TableOverlay, "entry", Filter, Prerouting, -151, "drops what other nodes send with an address that is not of the network; changes the source of MTU errors from outside if it is an address of the network"}
 	Inside    = Hook{Network, TableOverlay, "forward", Filter, Forward, 0, "forwards within the network, and between tasks or backends' clients and the egress link"}
 	Self      = Hook{Network, TableOverlay, "self", Filter, Input, 200, "drops what says to the namespace itself that a packet was too big, after IPVS"}
 	Gateway   = Hook{Network, TableOverlay, "gateway", NAT, Prerouting, -107, "sends connections to the gateway on to the node, as on a bridge of Docker"}
