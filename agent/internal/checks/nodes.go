@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -108,7 +109,7 @@ func (r nodeReply) rejected() bool {
 		return false
 	}
 	call, sent := errors.AsType[*url.Error](r.err)
-	return sent && !call.Timeout() && !errors.Is(r.err, context.Canceled)
+	return sent && !call.Timeout() && !errors.Is(r.err, context.Canceled) && !errors.Is(r.err, io.EOF)
 }
 
 const (
