@@ -1,6 +1,7 @@
 package script
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 
@@ -25,6 +26,13 @@ func (s *scenario) cut(args []string) {
 }
 
 func (s *scenario) disk(args []string) { s.Check(s.named(args[0]).HarmDisk(sim.Disk(args[1]))) }
+
+func (s *scenario) copy(args []string) { s.Check(s.world.Copy(s.named(args[0]), len(args) > 1)) }
+
+func (s *scenario) reinstall(args []string) {
+	n := s.named(args[0])
+	s.Check(errors.Join(n.PowerOff(), n.Erase(), n.Start()))
+}
 
 func (s *scenario) harm(task string, do func(*sim.Machine, string) bool) {
 	s.Check(world.Await(s.ctx, func() error {

@@ -26,8 +26,8 @@ type claim struct {
 }
 
 // removalTime is how long the replicas of a removed service may still answer, and run. 'svc rm' doesn't wait for them,
-// as in Swarm, and their nodes wait until the others have stopped sending connections.
-var removalTime = map[string]time.Duration{"answers": 3 * time.Second, "runs": 15 * time.Second}
+// as in Swarm, and their nodes wait until the others have stopped sending connections, for up to 30 s.
+var removalTime = map[string]time.Duration{"answers": 3 * time.Second, "runs": 35 * time.Second}
 
 // judge checks a command that has just ended. all are the commands that may have overlapped with it.
 func (t *turn) judge(ctx context.Context, e *errand, all []*errand) {
