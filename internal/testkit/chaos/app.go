@@ -113,7 +113,8 @@ func (r *deploys) deploy(a *app, v *version, replicas int, byStack bool) *order 
 		o.args = []string{"stack", "deploy", "--resolve-image", "never", "-c", file, a.stack}
 		r.w.say("  %s: %d replicas, %v", filepath.Base(file), replicas, v.flags("-e")[3:])
 	case !a.exists:
-		o.args = r.createLine(a.name, slices.Concat(v.flags("--env"), count, []string{"--rollback-monitor", "1s", "--rollback-parallelism", "2"})...)
+		o.args = r.createLine(a.name, slices.Concat(v.flags("--env"), count,
+			[]string{"--rollback-monitor", "1s", "--rollback-parallelism", "2"})...)
 	case a.sound != nil && replicas == a.claim.Max:
 		o.args = slices.Concat([]string{"svc", "update", a.name}, v.flags("--env-add"))
 	default:
