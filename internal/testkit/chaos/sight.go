@@ -27,10 +27,11 @@ func (r *deploys) look(ctx context.Context, a *app) (observer.Sight, error) {
 	defer r.scene.RUnlock()
 	s := observer.Sight{Away: r.away}
 	nodes := r.nodesOfNamespaces()
-	var err error
-	if s.Processes, err = r.journal.Processes(a.name); err != nil {
+	processes, err := r.journal.Processes(a.name)
+	if err != nil {
 		return s, err
 	}
+	s.Processes = processes
 	for i, p := range s.Processes {
 		if nodes[p.Netns] == "" { // its namespace is new
 			nodes = r.nodesOfNamespaces()
