@@ -30,6 +30,7 @@ const askTime = time.Second
 func (w *World) Ask(ctx context.Context, c Client, name string) []string {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
+	name += ".shoal" // no name server forwards a query for this domain
 	m, ok := c.Node.Machine.(*sim.Machine)
 	if !ok {
 		return askWithPackets(ctx, c.PID, name)

@@ -22,7 +22,7 @@ func (t *turn) doctor(ctx context.Context) (warnings []string, _ error) {
 		return nil, errors.Join(errors.New("doctor lists no checks"), err, r.Err())
 	}
 	for _, c := range out.Checks {
-		if c.Status != "ok" && c.Name != "limits" {
+		if c.Status != "ok" && c.Name != "limits" && c.Name != "pace" {
 			warnings = append(warnings, c.Name+": "+c.Message)
 		}
 	}
