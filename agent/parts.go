@@ -46,6 +46,7 @@ func (m *member) list() partlist.List {
 		m.renewal,
 		checks.Version,
 		checks.Nodes{Gossip: m.g.Snapshot, Client: m.peer.NodesBy},
+		checks.OwnPort{Gossip: m.g.Snapshot, Nodes: m.byID},
 		checks.Ports,
 		checks.FloatingTraffic,
 		m.paths.CheckFar,

@@ -22,6 +22,7 @@ import (
 	"connectrpc.com/connect"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/shoalnet/shoal/control/internal/relay"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
@@ -67,13 +68,15 @@ type ForwarderConfig struct {
 // waits for one for a while.
 //
 // What another node calls goes no further: it would be made in this node's name
-// then. Only a stranger that wants to join is passed on to the leader.
+// then. Such a node can ask for a connection to the leader instead: see package
+// relay. Only a stranger that wants to join is passed on to the leader.
 type Forwarder struct {
 	cfg       ForwarderConfig
 	client    *http.Client
 	patient   *http.Client       // in its place on a worker
 	search    singleflight.Group // for the leader
 	fruitless fruitless
+	relay     relay.Server
 	refusal   atomic.Pointer[string] // why this node and the managers it asked last don't know each other; nil: they do
 	removed   atomic.Bool            // a manager said last that this node is no longer in the cluster
 	attaching chan struct{}          // one element for each call about attached containers in progress
@@ -101,6 +104,7 @@ func NewForwarder(cfg ForwarderConfig) *Forwarder {
 	f := &Forwarder{cfg: cfg, client: cfg.Peer.Managers(), patient: cfg.Peer.PatientManagers(), replaced: make(leader.Bell),
 		attaching: make(chan struct{}, maxAttachCalls)}
 	f.tenure, f.endTenure = context.WithCancel(context.Background())
+	f.relay.Leader, f.relay.Connect = f.followed, cfg.Peer.Connect
 	return f
 }
 
@@ -123,9 +127,16 @@ func (f *Forwarder) local() (*Manager, http.Handler) {
 // ServeHTTP implements http.Handler.
 func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m, h := f.local()
-	if r.URL.Path == peer.LeaderPath {
+	switch r.URL.Path {
+	case peer.LeaderPath:
 		f.hearHerald(r)
 		f.serveLeader(w, m)
+		return
+	case peer.RelayPath:
+		f.relay.ServeHTTP(w, r)
+		return
+	case peer.KnockPath:
+		f.cfg.Peer.ServeKnock(w, r)
 		return
 	}
 	caller := peer.CallerFrom(r.Context())
@@ -282,6 +293,7 @@ func (f *Forwarder) worker() bool {
 
 // do sends a request to a manager.
 func (f *Forwarder) do(r *http.Request) (*http.Response, error) {
+	r = f.withRelays(r)
 	if f.worker() {
 		return f.patient.Do(r)
 	}

@@ -79,6 +79,7 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 		guard: m.trans.guard,
 	})
 	s.voting = m.voting
+	add(m, newPortWatcher(cfg, m.voting, monitor.Overdue))
 	add(m, &herald{host: h, peer: cfg.Peer, self: cfg.Node.ID, addr: string(m.address()), largeAbove: tuning.LargeAbove})
 	add(m, leader.Loop(func(ctx context.Context) { schedule(ctx, h, tuning.LargeAbove) }))
 	add(m, leader.Loop(func(ctx context.Context) { once.Forget(ctx, h.Read, h.Propose) }))

@@ -11,6 +11,7 @@ func TestPackageStaysSmall(t *testing.T) {
 	sizetest.Check(t, sizetest.Limits{
 		Branches: 730,
 		Types:    []sizetest.Type{{Name: "Manager", Methods: 48, Fields: 14}},
+		Raises:   []sizetest.Raise{{What: "methods of Manager", By: 1, Why: "the CA's key, for managers whose certificates have expired"}},
 		Advice:   `put calls and loops into a part, and only list it in parts.go: see "Where new code goes" in CONTRIBUTING.md`,
 	})
 }

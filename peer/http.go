@@ -268,7 +268,7 @@ func (p *Peer) Managers() *http.Client {
 		}
 		// After Close, the kernel would go on sending a request that a partition has held up. The leader would
 		// carry it out when the partition ends, possibly after its repetition and after later changes.
-		if err := c.tcp().SetLinger(0); err != nil {
+		if err := c.tune(func(tcp *net.TCPConn) error { return tcp.SetLinger(0) }); err != nil {
 			c.Close()
 			return nil, &HandshakeError{addr, fmt.Errorf("set SO_LINGER: %w", err)}
 		}

@@ -1,6 +1,8 @@
 package peer
 
 import (
+	"crypto/tls"
+	"net"
 	"net/http"
 	"testing"
 
@@ -21,7 +23,7 @@ func TestClosedConnectionSendsNothingMore(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	raw, err := c.(*Conn).tcp().SyscallConn()
+	raw, err := c.(*Conn).Conn.(*tls.Conn).NetConn().(*net.TCPConn).SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func (p *Peer) PatientManagers() *http.Client {
 		if err != nil {
 			return nil, err
 		}
-		if err := watchMachine(c.tcp()); err != nil {
+		if err := c.tune(watchMachine); err != nil {
 			c.Close()
 			return nil, &HandshakeError{addr, fmt.Errorf("turn on TCP keepalives: %w", err)}
 		}

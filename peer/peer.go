@@ -122,8 +122,13 @@ type Conn struct {
 	once     sync.Once
 }
 
-// tcp returns the TCP connection below one that was dialed.
-func (c *Conn) tcp() *net.TCPConn { return c.Conn.(*tls.Conn).NetConn().(*net.TCPConn) }
+// tune sets options of the TCP connection below one that was dialed. A relayed connection has none.
+func (c *Conn) tune(set func(*net.TCPConn) error) error {
+	if tcp, ok := c.Conn.(*tls.Conn).NetConn().(*net.TCPConn); ok {
+		return set(tcp)
+	}
+	return nil
+}
 
 // Caller is who is at the other end, by certificate and node list as they were
 // when the connection was made.

@@ -30,7 +30,7 @@ func declaredRules() map[string]Rule {
 		calls.Socket: Local, calls.Managers: Users, calls.Nodes: Nodes, calls.Self: Nodes, calls.Joiners: Stranger | Manager,
 	}
 	rules := map[string]Rule{LeaderPath: {Who: Nodes, Body: 1}, GreetingPath: {Who: Nodes, Body: 16 << 10},
-		MeshPath: {Who: Nodes, Body: 1}}
+		MeshPath: {Who: Nodes, Body: 1}, RelayPath: {Who: Worker | Manager}, KnockPath: {Who: Manager, Body: 1}}
 	for path, c := range calls.All() {
 		rules[path] = Rule{Who: who[c.From], Own: c.From == calls.Self, Body: c.Body}
 	}
@@ -39,6 +39,12 @@ func declaredRules() map[string]Rule {
 
 // LeaderPath answers with the leader's control address as a node knows it.
 const LeaderPath = "/shoal.v1.Control/leader"
+
+// RelayPath is where a manager connects a node to the leader.
+const RelayPath = "/shoal.v1.Control/relay"
+
+// KnockPath is where a node answers [Knock].
+const KnockPath = "/shoal.v1.Control/knock"
 
 // GreetingPath is where nodes tell each other the addresses of managers that have moved.
 const GreetingPath = "/greeting"

@@ -241,7 +241,7 @@ func (p *planner) restart(v *service, last *task) (attempt int, at int64, ok boo
 		return 0, 0, true
 	case !v.Spec.Restarts(last.Status.State):
 		return 0, 0, false
-	case last.Status.State == spec.TaskLost || last.was != 0 || p.lost[last]:
+	case last.Status.State == spec.TaskLost || last.was != 0 || p.lost[last] || last.Status.Cause.Code == cause.NodeRestarted:
 		return last.Attempt, 0, true // the node's end, not the program's
 	}
 	attempt = last.Attempt + 1

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -53,6 +54,21 @@ func TestEveryUpdateEnds(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestOneLateCrashFailsNoUpdate(t *testing.T) {
+	c, id := updateCluster(t, 2, 4, func(sp *spec.ServiceSpec) {
+		sp.Update = &spec.UpdateConfig{Parallelism: 1, Monitor: time.Second, Delay: 10 * time.Second}
+	})
+	c.strict = false
+	c.change(id, env("2"))
+	c.until("three new replicas", func() bool { return c.versions(id)["V=2"] >= 3 })
+	first := slices.IndexFunc(c.live(id), func(t spec.Task) bool {
+		return t.Spec.Env[0] == "V=2" && c.now-c.s.tasks[t.ID].started > 15_000
+	})
+	c.fail(c.live(id)[first])
+	c.settle()
+	c.wantUpdate(id, spec.UpdateCompleted, "")
 }
 
 func TestRollbackOfCrashingVersionEnds(t *testing.T) {

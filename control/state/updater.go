@@ -118,8 +118,17 @@ func crashed(t *task) bool {
 	return t.Status.State != spec.TaskComplete && code != cause.LeaseOver && code != cause.NodeRestarted && t.recall == ""
 }
 
+// blames reports whether the update is to blame for a crash after the monitor period. It is if the crash comes before
+// the delay is over, as in Swarm, or if another task of the update has crashed too.
+func (u *updater) blames(v *service, t *task) bool {
+	const slack = 1000 // milliseconds
+	return t.ended-t.started <= u.Delay.Milliseconds()+slack && u.Delay >= u.Monitor || slices.ContainsFunc(v.tasks, func(o *task) bool {
+		return o != t && u.ofUpdate(v, o) && o.was == 0 && o.Status.State == spec.TaskFailed && crashed(o)
+	})
+}
+
 // failure is a task of the update that failed in a slot, or found no place; nil: none
-// has. A slot counts once. A crash counts however late it comes, and any other end only within the monitor period.
+// has. A slot counts once. An end counts within the monitor period, and a crash may count later.
 func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool) {
 	monitor := sv.up.Monitor.Milliseconds()
 	for _, t := range sv.v.slot(sp.slot) {
@@ -131,7 +140,7 @@ func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool
 			if t.Status.State == spec.TaskComplete && !sv.v.Spec.Restarts(spec.TaskComplete) {
 				continue // it is meant to end
 			}
-			if t.started == 0 || t.ended-t.started <= monitor || crashed(t) {
+			if t.started == 0 || t.ended-t.started <= monitor || crashed(t) && sv.up.blames(sv.v, t) {
 				return t, false
 			}
 		case spec.TaskPending:

@@ -184,6 +184,14 @@ func (s *Monitor) delayOf(id string, now time.Time) time.Duration {
 	return 0
 }
 
+// Overdue reports whether a node has missed a report.
+func (s *Monitor) Overdue(id string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	seen, known := s.lastSeen[id]
+	return known && time.Since(seen) > s.pace+s.cfg.Timers.Alive
+}
+
 // Alive returns a function that reports whether a node has reported lately, and answers gossip.
 func (s *Monitor) Alive() func(id string) bool {
 	live, limit := s.cfg.Liveness(), s.cfg.Timers.DownAfter

@@ -25,9 +25,10 @@ replicas change without a restart. Other changes, such as the image, command or
 environment, replace the replicas one after the other. Each new replica starts before the
 old one stops (--update-order, --update-parallelism).
 
-If a new replica crashes during the update, or finds no node within --update-monitor, the
-update pauses and the remaining old replicas keep running (--update-failure-action). Another
-update resumes it; --rollback or 'shoal svc rollback' reverts it.
+If a new replica fails or finds no node within --update-monitor, or crashes within
+--update-delay, the update pauses and the remaining old replicas keep running
+(--update-failure-action). Another update resumes it; --rollback or 'shoal svc rollback'
+reverts it.
 
 With --canary, the new version starts beside the old one, and gets a share of the traffic.
 'shoal svc promote' then finishes the update, and 'shoal svc rollback' ends it. With
