@@ -18,6 +18,7 @@ func TestPackageStaysSmall(t *testing.T) {
 		Raises: []sizetest.Raise{
 			{What: "fields of Config", By: 1, Why: "the taps that tell idle networks"},
 			{What: "fields of Config", By: 1, Why: "the kernel's side of plain TCP"},
+			{What: "fields of Config", By: 1, Why: "the source address of agents that share a network namespace"},
 		},
 		Advice: "put the feature and its state into its own package, and only list it in " +
 			`parts.go: see "Where new code goes" in CONTRIBUTING.md`,
