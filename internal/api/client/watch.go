@@ -33,6 +33,7 @@ type Watcher struct {
 	cancel context.CancelFunc
 	// bridges makes Next ask once when the stream breaks. That call waits for a new leader or agent.
 	bridges bool
+	outage  error // why last may be outdated; nil: the leader has answered since
 }
 
 type watched struct {
@@ -53,9 +54,17 @@ func (w *Watcher) Close() {
 
 // Next waits for a change, for half a second at most, and returns the current state.
 // Removed services and tasks are missing from it. A list fails as its own call does.
-// After an error for which [IsRetryable] returns true, call Next again.
+// After an error for which [IsRetryable] returns true, call Next again. It repeats that error until the leader answers.
 // When ctx ends, Next returns its error and the last state.
 func (w *Watcher) Next(ctx context.Context) (*shoalv1.WatchResponse, error) {
+	now, err := w.next(ctx)
+	if err == nil || ctx.Err() == nil && IsRetryable(err) {
+		w.outage = err
+	}
+	return now, err
+}
+
+func (w *Watcher) next(ctx context.Context) (*shoalv1.WatchResponse, error) {
 	if w.polls {
 		if w.last != nil && !sleep.For(ctx, watchPoll) {
 			return w.last, ctx.Err()
@@ -97,7 +106,7 @@ func (w *Watcher) Next(ctx context.Context) (*shoalv1.WatchResponse, error) {
 		w.Close()
 		return w.ask(ctx)
 	case <-tick:
-		return w.last, nil
+		return w.last, w.outage
 	}
 }
 
