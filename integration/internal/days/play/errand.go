@@ -158,8 +158,10 @@ func (e *errand) waitingTasks(ctx context.Context, desk *world.Node) string {
 	var ids []string
 	for _, task := range tasks {
 		service, _, _ := strings.Cut(task.Name, ".")
-		if _, names := e.wishes[service]; (names || e.action == "node update") &&
-			task.Status.State == spec.TaskPending.String() && task.Status.Message != "" && !restarts.MatchString(task.Status.Message) {
+		// A replica with data can't leave a node whose disk has failed.
+		bound := plan.Value(task.Spec.GetEnv(), "VOLUME") != "" && strings.Contains(task.Status.Message, "waits for its node")
+		pending := task.Status.State == spec.TaskPending.String() && task.Status.Message != "" && !restarts.MatchString(task.Status.Message)
+		if _, names := e.wishes[service]; (names || e.action == "node update") && (pending || bound) {
 			ids = append(ids, task.Id)
 		}
 	}
