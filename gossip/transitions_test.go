@@ -154,7 +154,8 @@ func newWitness(t *testing.T, large, mesh, there bool) *witness {
 		if i == 1 {
 			g, cfg.Transport, cfg.Present = &w.Gossip, hintTap{tr, w}, w.look
 		}
-		if *g, err = Open(cfg); err != nil {
+		*g, err = Open(cfg)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

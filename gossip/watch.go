@@ -138,7 +138,8 @@ func (w *watcher) round(scope *Scope, now time.Time, late bool) (out []outgoing)
 		}
 		switch {
 		case !m.life.Reachable():
-			if p.asked = !now.Before(p.recall.at) && !m.life.Left(); p.asked {
+			p.asked = !now.Before(p.recall.at) && !m.life.Left()
+			if p.asked {
 				p.recall.next(now, g.tune.RejoinInterval, rest)
 			}
 		case p.applied < p.seq && !p.due && !now.Before(p.retry.at):

@@ -70,7 +70,8 @@ func (c *Credentials) Bridge(signer func() (*Root, error)) error {
 		return err
 	}
 	interim := &tls.Certificate{Certificate: append([][]byte{der}, root.Chain()...), PrivateKey: c.key}
-	if interim.Leaf, err = x509.ParseCertificate(der); err != nil {
+	interim.Leaf, err = x509.ParseCertificate(der)
+	if err != nil {
 		return err
 	}
 	c.mu.Lock()

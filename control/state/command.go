@@ -196,6 +196,8 @@ type UpdateService struct {
 	Rebalance bool `json:"rebalance,omitempty" level:"2"`
 	// ByLoad lets Rebalance move a service's only replica to a node with fewer tasks.
 	ByLoad bool `json:"by_load,omitempty" level:"25"`
+	// KeepPreviousSize keeps a scale out of the spec that an unfinished update rolls back to.
+	KeepPreviousSize bool `json:"keep_previous_size,omitempty" level:"25"`
 	// Canary makes Spec the spec of the service's canary. Promote, instead of all else, finishes that update.
 	Canary  *spec.CanaryRequest `json:"canary,omitempty" level:"11"`
 	Promote bool                `json:"promote,omitempty" level:"11"`

@@ -243,6 +243,9 @@ func (s *State) updateService(c *UpdateService) Result {
 		u.run()
 		return Result{Err: err}
 	}
+	if c.KeepPreviousSize {
+		v.keepPreviousSize(before.Previous)
+	}
 	if c.Rollback && s.rules >= levels.Updates {
 		v.Update = &spec.UpdateStatus{State: spec.RollbackStarted, StartedAt: c.Now, Since: s.since(), Message: "manually requested rollback"}
 	}

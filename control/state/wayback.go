@@ -33,6 +33,14 @@ func (v *service) joinUpdate(was spec.ServiceSpec) bool {
 	return true
 }
 
+// keepPreviousSize takes a scale that has joined an update out of the previous spec again. was is that spec before.
+func (v *service) keepPreviousSize(was *spec.ServiceSpec) {
+	if was != nil && v.Previous != nil && v.Previous.Replicas == v.Spec.Replicas {
+		v.Previous = new(*v.Previous)
+		v.Previous.Replicas = was.Replicas
+	}
+}
+
 // resume continues a paused update. Earlier failures no longer count, but the tasks that came after them are watched.
 func (v *service) resume(now int64) {
 	state, message := resumed(v.Update)

@@ -73,6 +73,16 @@ func TestChangesKeepTheWayBack(t *testing.T) {
 }
 
 // The only replica has the new version, so the paused update has nothing left to replace.
+func TestScaleMayStayOutOfTheWayBack(t *testing.T) {
+	c, id := updateCluster(t, 2, 3, slowly(spec.FailureRollback))
+	c.change(id, env("bad"))
+	c.until("a new replica", func() bool { return c.versions(id)["V=bad"] > 0 })
+	c.must(Command{UpdateService: &UpdateService{Ref: id, Replicas: new(5), KeepPreviousSize: true}})
+	if v := c.s.services[id]; v.Spec.Replicas != 5 || v.Previous.Replicas != 3 || v.Previous.Task.Env[0] == "V=bad" {
+		t.Errorf("%d replicas; the way back has %d of %v", v.Spec.Replicas, v.Previous.Replicas, v.Previous.Task.Env)
+	}
+}
+
 func TestPausedUpdateStaysUnfinished(t *testing.T) {
 	c, id := updateCluster(t, 1, 1, slowly(spec.FailurePause))
 	c.change(id, env("bad"))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
@@ -278,7 +279,7 @@ func (ls Leases) Holder(task string) string {
 func (ls Leases) All() (all, silent []WriterLease) {
 	for _, l := range ls.w.leases {
 		// A node that was downgraded may have started the task without a lease.
-		if n, ok := ls.w.env.NodeByID(l.Node); !ok || l.Abandoned || n.Status == spec.NodeDown && n.Level >= spec.LevelSingleWriter {
+		if n, ok := ls.w.env.NodeByID(l.Node); !ok || l.Abandoned || n.Status == spec.NodeDown && n.Level >= levels.SingleWriter {
 			silent = append(silent, l)
 		}
 	}

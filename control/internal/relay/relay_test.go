@@ -33,8 +33,10 @@ func cutOff(t *testing.T, direct func(context.Context) error) (d Dialer, leader 
 	h2 := new(http.Protocols)
 	h2.SetUnencryptedHTTP2(true)
 	manager := httptest.NewUnstartedServer(&Server{
-		Leader:  func() string { return leader },
-		Connect: func(ctx context.Context, addr string) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", addr) },
+		Leader: func() string { return leader },
+		Connect: func(ctx context.Context, addr string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		},
 	})
 	manager.Config.Protocols = h2
 	manager.Start()

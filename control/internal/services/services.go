@@ -108,6 +108,7 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 	var unmoved string
 	s.h.Read(func(st *state.State) {
 		before = st.Data().Forecast(cmd.Ref)
+		cmd.KeepPreviousSize = st.Level() >= levels.Outcome && rights.OutgrowsWayBack(st, leader.UserOf(ctx), req)
 		if cmd.Rebalance {
 			unmoved = st.Unmoved(cmd.Ref)
 		}

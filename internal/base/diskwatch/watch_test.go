@@ -54,8 +54,10 @@ func TestSlowDisk(t *testing.T) {
 			})
 			return stalled
 		}
-		if !stalls(time.Minute) || !stalls(time.Minute) || !stalls(6*time.Second) {
-			t.Error("outages count as the pace of a slow disk")
+		for _, outage := range []time.Duration{time.Minute, time.Minute, 6 * time.Second} {
+			if !stalls(outage) {
+				t.Error("outages count as the pace of a slow disk")
+			}
 		}
 		time.Sleep(time.Minute)
 		for _, seconds := range []time.Duration{4, 4, 7, 10, 11} {

@@ -40,7 +40,8 @@ func Expire(snapshot []byte, dataDir string) error {
 	}
 	cert.NotAfter = time.Now().AddDate(0, 0, -10)
 	cert.NotBefore = cert.NotAfter.Add(-peer.CertificateLife)
-	if own.Bytes, err = x509.CreateCertificate(rand.Reader, cert, root.Cert, cert.PublicKey, root.Key); err != nil {
+	own.Bytes, err = x509.CreateCertificate(rand.Reader, cert, root.Cert, cert.PublicKey, root.Key)
+	if err != nil {
 		return err
 	}
 	return durable.WriteTwice(peer.Path(dataDir), append(append(pem.EncodeToMemory(key), pem.EncodeToMemory(own)...), rest...))

@@ -2,6 +2,7 @@ package filled
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"go/ast"
 	"go/importer"
@@ -15,8 +16,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"testing"
 )
+
+// TB is the part of a test that [Used] needs.
+type TB interface {
+	Context() context.Context
+	Helper()
+	Fatal(args ...any)
+	Fatalf(format string, args ...any)
+}
 
 // listed is a package as go list describes it.
 type listed struct {
@@ -28,7 +36,7 @@ type listed struct {
 // "Network.Name". It includes the fields behind the methods that user calls, if follow accepts their receiver's name.
 //
 // So a test can know what a hand-over must pass, also if the code only looks for certain values.
-func Used(t testing.TB, user, owner string, follow func(receiver string) bool) []string {
+func Used(t TB, user, owner string, follow func(receiver string) bool) []string {
 	t.Helper()
 	pkgs := list(t, user)
 	used, seen := map[string]bool{}, map[string]bool{}
@@ -66,7 +74,7 @@ func Used(t testing.TB, user, owner string, follow func(receiver string) bool) [
 }
 
 // list returns a package and all that it imports, by path.
-func list(t testing.TB, path string) map[string]listed {
+func list(t TB, path string) map[string]listed {
 	t.Helper()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles", path)
@@ -85,7 +93,7 @@ func list(t testing.TB, path string) map[string]listed {
 }
 
 // check parses a package, and resolves its names.
-func check(t testing.TB, pkgs map[string]listed, path string) (*types.Package, []*ast.File, *types.Info) {
+func check(t TB, pkgs map[string]listed, path string) (*types.Package, []*ast.File, *types.Info) {
 	t.Helper()
 	fset := token.NewFileSet()
 	var files []*ast.File

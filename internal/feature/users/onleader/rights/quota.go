@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/spec"
@@ -193,11 +194,6 @@ func (s *Scope) withinQuota(request any) error {
 	case *shoalv1.UpdateServiceRequest:
 		v, _ := s.st.ServiceByID(r.Ref)
 		next = updated(&v, r)
-		if back := rolledBack(&v, next[0]); back != nil {
-			if err := s.Excess(s.Usage(), s.usageWith([]*spec.ServiceSpec{back}, 0)); err != nil {
-				return err
-			}
-		}
 	case *shoalv1.ConnectNetworkRequest:
 		v, _ := s.st.ServiceByID(r.Target)
 		v.Spec.Networks = append(slices.Clip(v.Spec.Networks), spec.NetworkAttachment{Network: r.Network})
@@ -206,6 +202,17 @@ func (s *Scope) withinQuota(request any) error {
 		return nil
 	}
 	return s.Excess(s.Usage(), s.usageWith(next, addresses))
+}
+
+// OutgrowsWayBack reports whether a request scales a service to a number of replicas that the user's quota wouldn't allow
+// for the version to which its unfinished update may roll back.
+func OutgrowsWayBack(st *state.State, u spec.User, r *shoalv1.UpdateServiceRequest) bool {
+	v, err := st.Service(r.GetRef())
+	if len(u.Quota) == 0 || err != nil {
+		return false
+	}
+	s, back := Of(st, u), rolledBack(&v, updated(&v, r)[0])
+	return back != nil && s.Excess(s.Usage(), s.usageWith([]*spec.ServiceSpec{back}, 0)) != nil
 }
 
 // rolledBack returns what the managers would roll a service back to by themselves, if next scales it up during an
