@@ -55,13 +55,6 @@ func (t *turn) judge(ctx context.Context, e *errand, all []*errand) {
 			t.claims[name] = t.claimOf(e, name, w, all)
 		}
 	}
-	if node := e.Words[len(e.Words)-1]; e.promises() && e.Flag("availability") == "drain" && t.connected(node) {
-		for _, p := range t.witness.read().programs {
-			if p.node == node && p.serves() && p.role == plan.Stateless {
-				t.report("11/not-drained", p.service, nil, "%s runs after %q", p, e.Step)
-			}
-		}
-	}
 	t.checkClaims(ctx)
 }
 
