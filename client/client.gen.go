@@ -949,7 +949,7 @@ func NewTracker(s *shoalv1.Service) *Tracker {
 //
 //	// Next waits for a change, for half a second at most, and returns the current state.
 //	// Removed services and tasks are missing from it. A list fails as its own call does.
-//	// After an error for which [IsRetryable] returns true, call Next again.
+//	// After an error for which [IsRetryable] returns true, call Next again. It repeats that error until the leader answers.
 //	// When ctx ends, Next returns its error and the last state.
 //	func (w *Watcher) Next(ctx context.Context) (*shoalv1.WatchResponse, error)
 type Watcher = plain.Watcher

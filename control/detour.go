@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/netip"
 
@@ -44,23 +45,27 @@ func (f *Forwarder) followed() string {
 
 // newPortWatcher returns the part that hands the leadership over when the leader's port is closed.
 func newPortWatcher(cfg ManagerConfig, v *voting, silent func(id string) bool) ownport.Watcher {
-	addrs := map[string]string{} // by ID; the watcher asks for the voters before it knocks
+	servers := func() []raft.Server { return v.raft.GetConfiguration().Configuration().Servers }
+	managers := cfg.Peer.NodesBy(func(id string) (string, error) {
+		for _, s := range servers() {
+			if string(s.ID) == id {
+				return string(s.Address), nil
+			}
+		}
+		return "", fmt.Errorf("node %s is no longer a manager", id)
+	})
 	return ownport.Watcher{Config: ownport.Config{
 		Silent: silent, Log: cfg.Log,
 		Voters: func() (ids []string) {
-			clear(addrs)
-			for _, s := range v.raft.GetConfiguration().Configuration().Servers {
+			for _, s := range servers() {
 				if id := string(s.ID); s.Suffrage == raft.Voter && id != cfg.Node.ID {
-					ids, addrs[id] = append(ids, id), string(s.Address)
+					ids = append(ids, id)
 				}
 			}
 			return ids
 		},
 		Knock: func(ctx context.Context, id string) (bool, error) {
-			addr := addrs[id]
-			c := cfg.Peer.NodesBy(func(string) (string, error) { return addr, nil })
-			defer c.CloseIdleConnections()
-			return peer.Knock(ctx, c, id, netip.AddrPortFrom(cfg.Node.Addr, uint16(cfg.Node.ControlPort)))
+			return peer.Knock(ctx, managers, id, netip.AddrPortFrom(cfg.Node.Addr, uint16(cfg.Node.ControlPort)))
 		},
 		HandOver: func() error { return v.guard.Await(context.Background(), v.raft.LeadershipTransfer()) },
 	}}

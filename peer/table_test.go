@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"slices"
 	"testing"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -8,7 +9,7 @@ import (
 
 // TestTableIsWhole: every RPC of the .proto is in the table, and nothing else.
 func TestTableIsWhole(t *testing.T) {
-	want := map[string]bool{LeaderPath: true, GreetingPath: true, MeshPath: true}
+	want := map[string]bool{LeaderPath: true, GreetingPath: true, MeshPath: true, RelayPath: true, KnockPath: true}
 	services := shoalv1.File_shoal_v1_shoal_proto.Services()
 	for i := range services.Len() {
 		s := services.Get(i)
@@ -38,6 +39,7 @@ func TestWhoMay(t *testing.T) {
 		Stranger: {"/shoal.v1.Control/JoinNode", "/shoal.v1.Control/AcceptInvitation"},
 		Worker: {"/shoal.v1.Control/Assignments", "/shoal.v1.Control/LeaveNode", "/shoal.v1.Control/ListNodes", "/shoal.v1.Control/RenewCertificate",
 			"/shoal.v1.Control/Report", "/shoal.v1.Control/TaskBlobs", "/shoal.v1.Control/CheckEndpoints", "/shoal.v1.Control/FindImage", "/shoal.v1.Node/ImageRead", LeaderPath, GreetingPath, MeshPath,
+			RelayPath,
 			"/shoal.v1.Control/ListAttachable", "/shoal.v1.Control/ListAttached", "/shoal.v1.Control/ChangeAttached", "/shoal.v1.Control/OfferAddress",
 			"/shoal.v1.Control/SyncVolumes", "/shoal.v1.Node/VolumeRead", "/shoal.v1.Control/ChangeOwnTask",
 			"/shoal.v1.Control/ProxyCertificates", "/shoal.v1.Control/ProxyChallenges",
@@ -63,7 +65,8 @@ func TestWhoMay(t *testing.T) {
 		}
 	}
 	for path, r := range Table {
-		if r.Who&Worker != 0 && !r.Own && path != LeaderPath && path != GreetingPath && path != MeshPath && path != "/shoal.v1.Control/ListNodes" {
+		namesNoNode := []string{LeaderPath, GreetingPath, MeshPath, RelayPath, "/shoal.v1.Control/ListNodes"}
+		if r.Who&Worker != 0 && !r.Own && !slices.Contains(namesNoNode, path) {
 			t.Errorf("a worker may call %s for others", path)
 		}
 		if r.Who&Stranger != 0 && r.Body > 64<<10 {

@@ -6,13 +6,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 )
 
 // TestSpool: a slow disk gets every line. One that stalls holds the program up only once, and learns what it has missed.
 func TestSpool(t *testing.T) {
 	for name, takes := range map[string]time.Duration{"slow": diskPatience / 2, "stalled": time.Hour} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubbletest.Run(t, func(t *testing.T) {
 				var kept, dropped int
 				var told error
 				s := &spool{tell: func(err error) { told = err }, store: func(lines []byte, gap int) {

@@ -7,8 +7,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 )
 
 // run returns a running Watch whose probe is do.
@@ -22,7 +23,7 @@ func run(t *testing.T, do func(write bool) error) *Watch {
 }
 
 func TestStallOfAnIdleDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		thaw := make(chan struct{})
 		w := run(t, func(bool) error { <-thaw; return nil })
 		began := time.Now()
@@ -44,7 +45,7 @@ func TestStallOfAnIdleDisk(t *testing.T) {
 
 // TestSlowDisk: a disk that gets slower stays in use, while one long outage buys the next one no time.
 func TestSlowDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		w := New("/data", "")
 		stalls := func(d time.Duration) (stalled bool) {
 			_ = w.Do(func() error {
@@ -72,7 +73,7 @@ func TestSlowDisk(t *testing.T) {
 }
 
 func TestErrorsOfProbes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		var errno, writes atomic.Int64
 		w := run(t, func(write bool) error {
 			if write {

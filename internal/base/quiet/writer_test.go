@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 )
 
 // gated is a log that takes lines only while its gate is closed.
@@ -21,7 +22,7 @@ func (g *gated) Write(b []byte) (int, error) {
 }
 
 func TestStalledLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		const size, extra = 1024, 7
 		log := &gated{gate: make(chan struct{})}
 		var w *Writer
