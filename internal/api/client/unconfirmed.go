@@ -93,18 +93,20 @@ func leftBehind(s *shoalv1.Service, tasks []*shoalv1.Task) []*shoalv1.NodeFault 
 
 // absences are the replicas whose nodes have time to return (--replace-after).
 type absences struct {
-	before map[string]bool // IDs of those at the first look; nil: there was none
+	// before has the IDs of those at the first look; nil: there was none. The pointer keeps a Tracker comparable.
+	before *map[string]bool
 }
 
 // excused returns the replicas that were absent before the command, and still are. The command doesn't wait for them.
 func (a *absences) excused(tasks []*shoalv1.Task) (out []*shoalv1.Task) {
 	first := a.before == nil
 	if first {
-		a.before = map[string]bool{}
+		a.before = &map[string]bool{}
 	}
+	before := *a.before
 	for _, t := range tasks {
-		if Lost(t) && t.GetHeld() != "" && (first || a.before[t.GetId()]) {
-			a.before[t.GetId()], out = true, append(out, t)
+		if Lost(t) && t.GetHeld() != "" && (first || before[t.GetId()]) {
+			before[t.GetId()], out = true, append(out, t)
 		}
 	}
 	return out

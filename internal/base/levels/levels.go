@@ -59,9 +59,9 @@ const (
 	Door            = 23 // app-root; hosts with underscores; a resolver for challenges; the time of an address's command; canaries' answers
 	Engines         = 24 // containers and bridges belong to their nodes; workers create them
 	Successor       = 24 // a service can have the name of one whose tasks are ending
-	Outcome         = 25 // an update keeps its way back, and counts every crash; services of one replica spread again
-	Inferred        = 25 // an end that a node infers from its boot frees no lease; nodes refuse outdated replicas
-	Disks           = 25 // nodes whose disks stall get no replicas; a manager that was installed again replaces itself
+	Outcome         = 25 // an update keeps its way back; waits outlast steps of the clock; services of one replica spread again
+	Inferred        = 25 // an end that a node infers from its boot frees no lease
+	Disks           = 25 // nodes whose disks stall get no replicas; expired certificates are renewed
 )
 
 // Brings says, by level, what users get. docs/operate/upgrade.md has the commit of each.
@@ -101,6 +101,6 @@ var Brings = []string{
 		"canaries must answer their connections",
 	24: "containers and bridge networks of Docker's socket belong to their nodes, and workers create them; networks show " +
 		"what was asked for; a removed service's name is free at once",
-	25: "updates keep their way back, and count every crash; single writers wait for the lease of a machine that has booted; " +
-		"no replicas on nodes whose disks stall; services of one replica spread again",
+	25: "updates keep their way back; single writers wait for the lease of a machine that has booted; " +
+		"no replicas on nodes whose disks stall; services of one replica spread again; expired certificates are renewed",
 }

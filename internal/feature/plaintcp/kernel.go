@@ -113,16 +113,19 @@ type Status struct {
 // Carrier is an outer connection in the hands of the programs. It is for one goroutine at a time.
 type Carrier interface {
 	Status() Status
-	// Changed tells that Status may have another Heard or End, or that Release may have a reset to send.
+	// Changed tells that Status may have another Heard or End, or that a Releaser may have a reset to send.
 	Changed() <-chan struct{}
 	// Keepalive sends a packet without data. With ahead, its sequence number is far ahead. Firewalls then accept
 	// acknowledgements of the data that has taken the tunnel.
 	Keepalive(s Stage, ahead bool) error
 	// Stop leaves all further packets to the tunnel. Those that arrive are still delivered.
 	Stop()
-	// Release sends the inner connection's reset by the tunnel, if the programs have held one back. They do that while
-	// data is Underway, also after Stop.
-	Release() error
-	// Close resets the outer connection, and forgets it. It includes Release.
+	// Close resets the outer connection, and forgets it. It includes a Releaser's Release.
 	Close() error
+}
+
+// A Releaser is a Carrier that holds the inner connection's reset back while data is Underway, also after Stop.
+type Releaser interface {
+	// Release sends that reset by the tunnel, if there is one.
+	Release() error
 }

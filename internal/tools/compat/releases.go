@@ -15,7 +15,9 @@ type release struct {
 }
 
 var releases = []release{
-	{"2d19d6a", nil},
+	{"2d19d6a", []string{
+		"control/state.Level: value changed from 24 to ",
+	}},
 	{"098e1f9", []string{
 		"control/state.Level: value changed from 20 to ",
 	}},

@@ -22,11 +22,12 @@ type claim struct {
 	release  string // the only one that may run; empty: any
 	uniform  bool   // only one release may run
 	replicas int    // at most so many may run; negative: any number
+	removed  bool   // by a command that doesn't wait for its replicas
 	complete bool   // it is a job, and must not start again
 }
 
-// removalTime is how long the replicas of a removed service may still answer, and run. 'svc rm' doesn't wait for them,
-// as in Swarm, and their nodes wait until the others have stopped sending connections, for up to 30 s.
+// removalTime is how long the replicas of a removed service may still answer, and run. 'svc rm' and --prune don't wait for
+// them, as in Swarm, and their nodes wait until the others have stopped sending connections, for up to 30 s.
 var removalTime = map[string]time.Duration{"answers": 3 * time.Second, "runs": 35 * time.Second}
 
 // judge checks a command that has just ended. all are the commands that may have overlapped with it.
@@ -61,6 +62,7 @@ func (t *turn) judge(ctx context.Context, e *errand, all []*errand) {
 // claimOf returns what a successful command says of a service, when no other has changed its version meanwhile.
 func (t *turn) claimOf(e *errand, name string, w wish, all []*errand) claim {
 	c := claim{by: e, release: w.release, uniform: w.replaces, replicas: w.replicas}
+	c.removed = e.action == "svc rm" || w.remove && e.Has("--prune")
 	if len(e.beside(all, name)) > 0 {
 		c.replicas = -1
 	}
@@ -156,7 +158,7 @@ func (t *turn) checkClaim(name string, c claim, how, phrase string, programs []p
 	slices.Sort(slots)
 	kind, want, releases := "", cmp.Or(c.release, "one version"), releasesOf(programs, name)
 	switch {
-	case c.by.action == "svc rm" && time.Since(c.by.ended) < removalTime[how]:
+	case c.removed && time.Since(c.by.ended) < removalTime[how]:
 		return
 	case c.replicas >= 0 && len(slices.Compact(slots)) > c.replicas:
 		kind, want = "11/removed-"+how, fmt.Sprint("at most ", c.replicas)

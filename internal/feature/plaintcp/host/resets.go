@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/feature/plaintcp"
 )
 
 // longestTrip is the time after which unacknowledged data counts as lost. bpf/plain.c has the same.
@@ -19,6 +21,8 @@ func (v *plainConn) underway(now unix.Timespec) time.Duration {
 	}
 	return max(longestTrip-time.Duration(now.Nano()-int64(v.CarriedAt)), 0)
 }
+
+var _ plaintcp.Releaser = (*carrier)(nil)
 
 func (c *carrier) Release() error {
 	c.hub.mu.Lock()

@@ -106,7 +106,10 @@ func drain(carrier plaintcp.Carrier) (err error) {
 		}
 		wait := s.Underway
 		if wait == 0 {
-			err, wait = errors.Join(err, carrier.Release()), limit-time.Since(start)
+			wait = limit - time.Since(start)
+			if r, ok := carrier.(plaintcp.Releaser); ok {
+				err = errors.Join(err, r.Release())
+			}
 		}
 		if wait <= 0 {
 			return err
