@@ -250,6 +250,9 @@ func everyKind(c *cluster) {
 		c.must(Command{EndLeases: &EndLeases{Tasks: []string{"nosuch"}}, Request: &Request{ID: "once"}})
 		c.must(Command{ForgetRequests: &ForgetRequests{Through: uint64(len(c.log))}})
 	}
+	if c.level >= 24 {
+		c.must(Command{NoteRemoteChange: &spec.RemoteChange{}})
+	}
 	if c.level >= 25 {
 		c.must(Command{HoldLease: &HoldLease{Task: "nosuch", Holder: "agent"}})
 	}
