@@ -175,7 +175,7 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	if dial, ok := ctx.Value(dialerKey{}).(func(context.Context, string) (net.Conn, error)); ok {
 		return dial(ctx, addr)
 	}
-	return Dialer(ctx, dialTimeout).DialContext(ctx, "tcp", addr)
+	return DialTCP(ctx, addr)
 }
 
 // RemoteClient calls an agent on another machine over the connections that dial makes.
