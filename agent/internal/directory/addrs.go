@@ -71,7 +71,11 @@ func (d *Directory) ControlAddr(id string) (string, error) {
 // ready reports whether the managers have last called a node ready.
 func (d *Directory) ready(id string) bool {
 	a := d.cfg.Assignment()
-	return a != nil && slices.ContainsFunc(a.Nodes, func(n spec.Node) bool { return n.ID == id && n.Status == spec.NodeReady })
+	if a == nil {
+		return false
+	}
+	n := a.Node(id)
+	return n != nil && n.Status == spec.NodeReady
 }
 
 // Liveness returns this node's opinion of the others, for the manager on it.
