@@ -124,7 +124,10 @@ func (l *logWriter) store(lines []byte, dropped int) {
 			l.put()
 		}
 	}
-	l.put()
+	// The note of a loss alone may fit on a disk that has just refused lines, and would say that the loss is over.
+	if len(l.buf) > 0 || dropped > 0 {
+		l.put()
+	}
 	if dropped > 0 && l.lost > 0 {
 		time.AfterFunc(logRetry, l.again)
 	}
