@@ -16,14 +16,11 @@ import (
 func TestChaos(t *testing.T) {
 	long(t)
 	t.Parallel()
-	runChaos(t, false)
+	runChaos(t, chaos.Options{Name: "chaos"}, "")
 }
 
-func runChaos(t *testing.T, mesh bool) chaos.Report {
-	name, flags := "chaos", ""
-	if mesh {
-		name, flags = "natchaos", " CHAOS=-mesh"
-	}
+// runChaos runs chaos with a lab's name and the options that flags give to 'make chaos'.
+func runChaos(t *testing.T, o chaos.Options, flags string) chaos.Report {
 	seed, length := seedtest.Get(t, 1, "SHOAL_CHAOS_SEED"), 2*time.Minute
 	if v := os.Getenv("SHOAL_CHAOS_SECONDS"); v != "" {
 		n, err := strconv.ParseUint(v, 10, 32)
@@ -32,15 +29,16 @@ func runChaos(t *testing.T, mesh bool) chaos.Report {
 		}
 		length = time.Duration(n) * time.Second
 	}
-	r, err := chaos.Run(t.Context(), chaos.Options{Seed: seed, Duration: length, Bin: bin, Name: labName(name), Mesh: mesh, Out: t.Output()})
+	o.Seed, o.Duration, o.Bin, o.Name, o.Out = seed, length, bin, labName(o.Name), t.Output()
+	r, err := chaos.Run(t.Context(), o)
 	t.Logf("seed %d: %s", seed, r)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range r.Problems {
-		t.Errorf("make chaos SEED=%d%s: %s", seed, flags, p)
+		t.Errorf("make chaos SEED=%d CHAOS=%s: %s", seed, flags, p)
 	}
-	if r.Rounds == 0 || r.Commands == 0 || r.Concurrent == 0 || r.Requests == 0 || r.Traces == 0 {
+	if r.Rounds == 0 || r.Commands == 0 || r.Concurrent+r.Looks == 0 || r.Requests == 0 || r.Traces == 0 {
 		t.Errorf("nothing was done: %s", r)
 	}
 	return r
