@@ -6,8 +6,6 @@ import (
 	"net/http"
 	"net/netip"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/shoalnet/shoal/control/internal/ownport"
 	"github.com/shoalnet/shoal/control/internal/relay"
 	"github.com/shoalnet/shoal/peer"
@@ -45,9 +43,8 @@ func (f *Forwarder) followed() string {
 
 // newPortWatcher returns the part that hands the leadership over when the leader's port is closed.
 func newPortWatcher(cfg ManagerConfig, v *voting, silent func(id string) bool) ownport.Watcher {
-	servers := func() []raft.Server { return v.raft.GetConfiguration().Configuration().Servers }
 	managers := cfg.Peer.NodesBy(func(id string) (string, error) {
-		for _, s := range servers() {
+		for _, s := range v.raft.GetConfiguration().Configuration().Servers {
 			if string(s.ID) == id {
 				return string(s.Address), nil
 			}
@@ -57,16 +54,14 @@ func newPortWatcher(cfg ManagerConfig, v *voting, silent func(id string) bool) o
 	return ownport.Watcher{Config: ownport.Config{
 		Silent: silent, Log: cfg.Log,
 		Voters: func() (ids []string) {
-			for _, s := range servers() {
-				if id := string(s.ID); s.Suffrage == raft.Voter && id != cfg.Node.ID {
-					ids = append(ids, id)
-				}
+			for _, s := range v.guard.Others() {
+				ids = append(ids, string(s.ID))
 			}
 			return ids
 		},
 		Knock: func(ctx context.Context, id string) (bool, error) {
 			return peer.Knock(ctx, managers, id, netip.AddrPortFrom(cfg.Node.Addr, uint16(cfg.Node.ControlPort)))
 		},
-		HandOver: func() error { return v.guard.Await(context.Background(), v.raft.LeadershipTransfer()) },
+		HandOver: v.handOver,
 	}}
 }

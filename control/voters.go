@@ -214,7 +214,7 @@ func (v *voting) managing(id string, ready bool) {
 // Retire implements nodes.Voters.
 func (v *voting) Retire(n spec.Node) error {
 	if n.ID == v.self.ID {
-		if err := v.guard.Await(context.Background(), v.raft.LeadershipTransfer()); err != nil {
+		if err := v.handOver(); err != nil {
 			return connect.NewError(connect.CodeUnavailable, fmt.Errorf("node %s is the leader, and no other manager can take over now: %w", n.Name, err))
 		}
 		return leader.NotLeader()
@@ -224,6 +224,11 @@ func (v *voting) Retire(n spec.Node) error {
 		return connect.NewError(connect.CodeUnavailable, fmt.Errorf("remove node %s from the managers: %w", n.Name, err))
 	}
 	return nil
+}
+
+// handOver has another manager take the leadership.
+func (v *voting) handOver() error {
+	return v.guard.Await(context.Background(), v.raft.LeadershipTransfer())
 }
 
 // remove takes a node out of Raft's configuration.

@@ -57,7 +57,7 @@ func (h Health) Run(ctx context.Context) {
 
 // Report adds the disk's fault to a report.
 func (h Health) Report(req *shoalv1.ReportRequest) {
-	if a := h.Assignment(); a != nil && a.Level >= levels.Disks {
+	if h.Assignment().ClusterLevel() >= levels.Disks {
 		req.DiskFault = h.Watch.Fault().Text
 	}
 }

@@ -249,7 +249,7 @@ func (r *Reporter) keepNews(statuses map[string]spec.TaskStatus, a *assignment.A
 			delete(r.acked, id)
 		}
 	}
-	if a == nil || a.Level < levels.Inferred {
+	if a.ClusterLevel() < levels.Inferred {
 		for id, st := range statuses {
 			st.Inferred = false
 			statuses[id] = st

@@ -52,7 +52,7 @@ func (r *runner) diskStalls(ctx context.Context, fault string) bool {
 	}
 	st.At = time.Now().UnixMilli()
 	if st.Released {
-		st.PID, st.Inferred = 0, r.task.Spec.SingleWriter && !r.witness
+		st.PID, st.Inferred = 0, r.endInferred()
 	}
 	r.status = st
 	return true

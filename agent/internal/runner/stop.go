@@ -117,9 +117,12 @@ func (r *runner) release(ctx context.Context) {
 	}
 	r.set(func() {
 		r.status.Released, r.status.PID, r.program.Restarting = true, 0, false
-		r.status.At, r.status.Inferred = time.Now().UnixMilli(), r.task.Spec.SingleWriter && !r.witness
+		r.status.At, r.status.Inferred = time.Now().UnixMilli(), r.endInferred()
 	})
 }
+
+// endInferred reports whether the task is a single writer whose end this agent hasn't seen. r.mu is held.
+func (r *runner) endInferred() bool { return r.task.Spec.SingleWriter && !r.witness }
 
 // takeDown takes the task off the network and removes its sandbox.
 func (r *runner) takeDown(ctx context.Context) {

@@ -208,8 +208,8 @@ func (g *Guard) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.cfg.Self.ID), Addr: []byte(g.cfg.Self.Address)}
 }
 
-// others returns the other voters.
-func (g *Guard) others() (out []raft.Server) {
+// Others returns the other voters.
+func (g *Guard) Others() (out []raft.Server) {
 	for _, s := range g.cfg.Raft().GetConfiguration().Configuration().Servers {
 		if s.Suffrage == raft.Voter && s.ID != g.cfg.Self.ID {
 			out = append(out, s)

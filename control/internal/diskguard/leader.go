@@ -54,7 +54,7 @@ func (g *Guard) poll(others []raft.Server, term uint64) (ballots []ballot) {
 
 // handOver gives up the office of a term if another manager can take it. Raft's own transfer needs its loop.
 func (g *Guard) handOver(term uint64, fault diskwatch.Fault) {
-	others := g.others()
+	others := g.Others()
 	next, ok := successor(g.poll(others, term), len(others), fault.State)
 	switch {
 	case g.cfg.Disk.Fault() != fault: // it has changed during the poll
@@ -96,7 +96,7 @@ func (g *Guard) Verify(term uint64) bool {
 	if now, leads := g.leads(); !leads || now != term {
 		return false
 	}
-	for _, s := range g.others() {
+	for _, s := range g.Others() {
 		g.beat(s, term)
 	}
 	return true
