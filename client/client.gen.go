@@ -595,6 +595,11 @@ func (c *Client) Promote(ctx context.Context, ref string) (*shoalv1.Service, err
 	return c.plain().Promote(ctx, ref)
 }
 
+// Removal returns a Removal that has removed nothing yet.
+func (c *Client) Removal() *Removal {
+	return c.plain().Removal()
+}
+
 // RemoveService removes a service. One that is gone after a call whose answer was
 // lost was removed by that.
 func (c *Client) RemoveService(ctx context.Context, ref string) error {
@@ -888,6 +893,16 @@ func Meant(ref, id, name string) Match {
 //	// Of is the name of an ID, or the ID where none is known.
 //	func (n Names) Of(id string) string
 type Names = plain.Names
+
+// Removal removes services, and then tells which nodes may still run them or send them clients. It is safe for
+// concurrent use.
+//
+//	// Remove removes a service, like [Client.RemoveService].
+//	func (r *Removal) Remove(ctx context.Context, s *shoalv1.Service) error
+//
+//	// Warnings returns the warnings for all removed services. It may wait like [Client.Unconfirmed].
+//	func (r *Removal) Warnings(ctx context.Context) []*shoalv1.NodeFault
+type Removal = plain.Removal
 
 // ServiceProblem is a service that has fewer running replicas than it should.
 //

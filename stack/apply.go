@@ -44,7 +44,7 @@ type deployment struct {
 	DeployOptions
 	now     cluster
 	removed map[string]bool // pruned services, by name
-	ending  []*shoalv1.Task // their tasks, before the removal
+	removal *client.Removal
 }
 
 // Deploy carries the plan out in the order of depends_on, and waits until all services run, also
@@ -59,7 +59,7 @@ func (p *Plan) Deploy(ctx context.Context, o DeployOptions) ([]*shoalv1.Service,
 	if o.Progress == nil {
 		o.Progress = func(string, client.Convergence) {}
 	}
-	d := &deployment{Plan: p, DeployOptions: o, removed: map[string]bool{}}
+	d := &deployment{Plan: p, DeployOptions: o, removed: map[string]bool{}, removal: p.c.Removal()}
 	if err := d.prepare(ctx); err != nil {
 		return nil, partial(joined(err), len(d.removed))
 	}
@@ -73,7 +73,7 @@ func (p *Plan) Deploy(ctx context.Context, o DeployOptions) ([]*shoalv1.Service,
 	} else if len(left) > 0 {
 		err = errors.Join(err, fmt.Errorf("not pruned, because the deploy failed: %s", spec.Few(left)))
 	}
-	for _, f := range d.c.Unconfirmed(ctx, d.ending) {
+	for _, f := range d.removal.Warnings(ctx) {
 		d.Warn(f.GetNode() + ": " + f.GetMessage())
 	}
 	return changed, partial(joined(err), len(d.removed))
@@ -169,12 +169,10 @@ func (d *deployment) remove(ctx context.Context, names []string) (map[string]boo
 		}
 		ch, id := Change{Action: Remove, Kind: "service", Name: name}, d.pruned[name].Id
 		d.say(ch)
-		tasks, _ := d.c.Tasks(ctx, &shoalv1.ListTasksRequest{Service: id, All: true}) // only for the warning
-		if err := d.c.RemoveService(ctx, id); err != nil && connect.CodeOf(err) != connect.CodeNotFound {
+		if err := d.removal.Remove(ctx, d.pruned[name]); err != nil && connect.CodeOf(err) != connect.CodeNotFound {
 			return nil, during(ch, err)
 		}
 		d.removed[name], ids[id] = true, true
-		d.ending = append(d.ending, tasks...)
 	}
 	return ids, nil
 }

@@ -24,13 +24,14 @@ type Reports struct {
 	began   time.Time         // of the term; zero: this manager doesn't lead
 	told    map[string]bool   // nodes that have said how all their tasks are
 	applied map[string]uint64 // by node: index of the newest assignment that it follows
+	late    map[string]uint64 // by node: the index for which AwaitNodes has waited in vain
 	budgets *Budgets          // nil: it has never led
 	news    Bell
 }
 
 // NewReports returns Reports without a term. liveness is what this node's gossip holds of the others.
 func NewReports(read func(func(*state.State)), liveness func() map[string]spec.Liveness, first time.Duration) *Reports {
-	return &Reports{read: read, liveness: liveness, first: first, applied: map[string]uint64{}, news: make(Bell)}
+	return &Reports{read: read, liveness: liveness, first: first, applied: map[string]uint64{}, late: map[string]uint64{}, news: make(Bell)}
 }
 
 // Begin starts a term.
@@ -38,6 +39,7 @@ func (r *Reports) Begin() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.began, r.told, r.applied, r.budgets = time.Now(), map[string]bool{}, map[string]uint64{}, &Budgets{}
+	clear(r.late)
 }
 
 // End ends it.

@@ -11540,7 +11540,9 @@ func (x *RemoveServiceRequest) GetRef() string {
 }
 
 type RemoveServiceResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The names of ready nodes that haven't confirmed in time that they dropped the service's names, virtual IPs and ports.
+	Behind        []string `protobuf:"bytes,1,rep,name=behind,proto3" json:"behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11573,6 +11575,13 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
 	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+}
+
+func (x *RemoveServiceResponse) GetBehind() []string {
+	if x != nil {
+		return x.Behind
+	}
+	return nil
 }
 
 type CreateTaskRequest struct {
@@ -28369,8 +28378,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x14ListServicesResponse\x12-\n" +
 	"\bservices\x18\x01 \x03(\v2\x11.shoal.v1.ServiceR\bservices\"(\n" +
 	"\x14RemoveServiceRequest\x12\x10\n" +
-	"\x03ref\x18\x01 \x01(\tR\x03ref\"\x17\n" +
-	"\x15RemoveServiceResponse\"\x80\x02\n" +
+	"\x03ref\x18\x01 \x01(\tR\x03ref\"/\n" +
+	"\x15RemoveServiceResponse\x12\x16\n" +
+	"\x06behind\x18\x01 \x03(\tR\x06behind\"\x80\x02\n" +
 	"\x11CreateTaskRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12&\n" +

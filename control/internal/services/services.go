@@ -166,10 +166,19 @@ func (s *Services) ServiceInfo(st *state.State, v spec.Service, faults map[strin
 	return w
 }
 
-// RemoveService removes a service.
+// removalTimeout bounds the wait for the nodes to drop a removed service.
+const removalTimeout = 2 * time.Second
+
+// RemoveService removes a service. It returns when the nodes send it no more clients, and names those that are late.
 func (s *Services) RemoveService(ctx context.Context, req *shoalv1.RemoveServiceRequest) (*shoalv1.RemoveServiceResponse, error) {
-	_, err := s.h.Propose(ctx, state.Command{RemoveService: &state.RemoveService{Ref: req.Ref}})
-	return &shoalv1.RemoveServiceResponse{}, err
+	var before uint64
+	s.h.Read(func(st *state.State) { before = st.Index() })
+	if _, err := s.h.Propose(ctx, state.Command{RemoveService: &state.RemoveService{Ref: req.Ref}}); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+	return &shoalv1.RemoveServiceResponse{Behind: s.h.AwaitNodes(ctx, before)}, nil
 }
 
 // maxOverlaps is how many containers of older services a service's warnings name.

@@ -361,9 +361,18 @@ func (c *Client) RemoveService(ctx context.Context, ref string) error {
 	if len(found) == 1 {
 		ref = found[0].GetId()
 	}
-	return remove(ctx, func(ctx context.Context) (*shoalv1.RemoveServiceResponse, error) {
-		return c.Control.RemoveService(ctx, &shoalv1.RemoveServiceRequest{Ref: ref})
+	_, err = c.removeService(ctx, ref)
+	return err
+}
+
+// removeService returns the names of the nodes that haven't confirmed the removal.
+func (c *Client) removeService(ctx context.Context, id string) (behind []string, _ error) {
+	err := remove(ctx, func(ctx context.Context) (*shoalv1.RemoveServiceResponse, error) {
+		resp, err := c.Control.RemoveService(ctx, &shoalv1.RemoveServiceRequest{Ref: id})
+		behind = resp.GetBehind()
+		return resp, err
 	})
+	return behind, err
 }
 
 // StartTask has a task run again. It may be asked for twice: the run in the request is made

@@ -64,6 +64,8 @@ func svcRm(c *cli.Env) *cobra.Command {
 	return &cobra.Command{Use: "rm SERVICE [SERVICE...]", Short: "Remove services", Aliases: []string{"remove"}, Args: cli.AtLeast(1),
 		ValidArgsFunction: c.Complete(c.ServiceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			removal := c.API().Removal()
+			defer func() { c.Warn(removal.Warnings(cmd.Context())) }()
 			return c.ForEach(args, func(ref string) error {
 				found, err := c.Services(cmd.Context(), ref)
 				if err != nil {
@@ -72,12 +74,7 @@ func svcRm(c *cli.Env) *cobra.Command {
 				if len(found[0].GetSpec().GetRoutes()) > 0 {
 					defer converge.WarnOfDoors(cmd.Context(), c) // it may be an auth service
 				}
-				tasks, _ := c.Tasks(cmd.Context(), &shoalv1.ListTasksRequest{Service: found[0].GetId(), All: true}) // only for the warning
-				if err := c.API().RemoveService(cmd.Context(), found[0].GetId()); err != nil {
-					return err
-				}
-				c.Warn(c.API().Unconfirmed(cmd.Context(), tasks))
-				return nil
+				return removal.Remove(cmd.Context(), found[0])
 			})
 		}}
 }

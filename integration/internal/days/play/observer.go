@@ -26,9 +26,9 @@ type claim struct {
 	complete bool   // it is a job, and must not start again
 }
 
-// removalTime is how long the replicas of a removed service may still answer, and run. 'svc rm' and --prune don't wait for
-// them, as in Swarm, and their nodes wait until the others have stopped sending connections, for up to 30 s.
-var removalTime = map[string]time.Duration{"answers": 3 * time.Second, "runs": 35 * time.Second}
+// removalTime is how long the replicas of a removed service may still run, without clients. 'svc rm' and --prune don't wait
+// for their end, as in Swarm, and their nodes wait until the others have stopped sending connections, for up to 30 s.
+const removalTime = 35 * time.Second
 
 // judge checks a command that has just ended. all are the commands that may have overlapped with it.
 func (t *turn) judge(ctx context.Context, e *errand, all []*errand) {
@@ -158,7 +158,7 @@ func (t *turn) checkClaim(name string, c claim, how, phrase string, programs []p
 	slices.Sort(slots)
 	kind, want, releases := "", cmp.Or(c.release, "one version"), releasesOf(programs, name)
 	switch {
-	case c.removed && time.Since(c.by.ended) < removalTime[how]:
+	case c.removed && how == "runs" && time.Since(c.by.ended) < removalTime:
 		return
 	case c.replicas >= 0 && len(slices.Compact(slots)) > c.replicas:
 		kind, want = "11/removed-"+how, fmt.Sprint("at most ", c.replicas)
