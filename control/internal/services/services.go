@@ -171,8 +171,12 @@ const removalTimeout = 2 * time.Second
 
 // RemoveService removes a service. It returns when the nodes send it no more clients, and names those that are late.
 func (s *Services) RemoveService(ctx context.Context, req *shoalv1.RemoveServiceRequest) (*shoalv1.RemoveServiceResponse, error) {
-	var before uint64
-	s.h.Read(func(st *state.State) { before = st.Index() })
+	var before uint64 // stays 0 if the call is repeated, so that it waits for its first try's change
+	s.h.Read(func(st *state.State) {
+		if _, err := st.Service(req.GetRef()); err == nil {
+			before = st.Index()
+		}
+	})
 	if _, err := s.h.Propose(ctx, state.Command{RemoveService: &state.RemoveService{Ref: req.Ref}}); err != nil {
 		return nil, err
 	}
