@@ -35,6 +35,8 @@ type deploys struct {
 	managers  []string
 	drainable string // the node that episodes drain; "": none
 	turn      atomic.Int64
+	// movesUntil is the time, in Unix milliseconds, until which a drain may move the replicas of all apps.
+	movesUntil atomic.Int64
 
 	// scene is locked while the fault begins or ends. It guards the following fields.
 	scene      sync.RWMutex

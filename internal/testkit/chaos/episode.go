@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -183,6 +184,9 @@ func (r *deploys) overlap(ctx context.Context, a *app) {
 	}
 	if p.second != nil {
 		sleep.For(ctx, pause)
+		if p.second.kind == draining {
+			r.movesUntil.Store(math.MaxInt64)
+		}
 		r.give(ctx, p.second, v.timers())
 		r.checkSecond(ctx, a, p)
 	}
@@ -195,6 +199,7 @@ func (r *deploys) overlap(ctx context.Context, a *app) {
 	}
 	if p.second != nil && p.second.kind == draining {
 		r.give(ctx, &order{kind: draining, args: []string{"node", "update", "--availability", "active", p.second.node}}, 0)
+		r.movesUntil.Store(time.Now().Add(followTime).UnixMilli())
 	}
 }
 

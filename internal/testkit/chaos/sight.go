@@ -98,14 +98,15 @@ func (r *deploys) askFrom(ctx context.Context, node string, a *app) (answers []o
 	return answers
 }
 
-// holds checks a claim that a command has waited for. Only a fault gives missing or surplus replicas more time.
+// holds checks a claim that a command has waited for. Only a fault or a drain gives missing or surplus replicas more time.
 func (r *deploys) holds(ctx context.Context, a *app, claim observer.Claim, why string) bool {
 	s, err := r.look(ctx, a)
 	if err == nil {
 		err = claim.Stale(s)
 	}
 	if err == nil {
-		if err = claim.Unmet(s); err != nil && r.isTroubled() {
+		err = claim.Unmet(s)
+		if err != nil && (r.isTroubled() || time.Now().UnixMilli() < r.movesUntil.Load()) {
 			return r.comes(ctx, a, claim, followTime, why)
 		}
 	}
