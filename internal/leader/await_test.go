@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -48,7 +49,7 @@ func (s *plainStore) setStatus(node, status string) {
 }
 
 func TestAwaitNodes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		const limit, soon = time.Minute, time.Second
 		s := &plainStore{t: t, st: state.New(), changed: make(Bell)}
 		s.apply(state.Command{InitCluster: &state.InitCluster{Cluster: state.Cluster{ID: "c"}, DefaultNetwork: spec.NewID(), Level: state.Level}})
