@@ -78,8 +78,11 @@ func TestRepetitionGetsFirstAnswer(t *testing.T) {
 		tryOf(api.UpdateUser, &shoalv1.UpdateUserRequest{Ref: "ann", Invite: true}),
 		tryOf(api.RemoveUser, &shoalv1.RemoveUserRequest{Ref: "ann"}),
 		func(n *simNode, id string) (proto.Message, error) {
-			_, err := tryOf(api.RemoveService, &shoalv1.RemoveServiceRequest{Ref: "web"})(n, id)
-			return nil, err // each try's answer names the nodes that are behind at its own time
+			answer, err := tryOf(api.RemoveService, &shoalv1.RemoveServiceRequest{Ref: "web"})(n, id)
+			if removed, ok := answer.(*shoalv1.RemoveServiceResponse); ok {
+				removed.Behind = nil // each try names the nodes that are behind at its own time
+			}
+			return answer, err
 		},
 	}
 	old := leaderAmong(t, nodes)

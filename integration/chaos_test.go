@@ -38,7 +38,7 @@ func runChaos(t *testing.T, o chaos.Options, flags string) chaos.Report {
 	for _, p := range r.Problems {
 		t.Errorf("make chaos SEED=%d CHAOS=%s: %s", seed, flags, p)
 	}
-	if r.Rounds == 0 || r.Commands == 0 || r.Concurrent+r.Looks == 0 || r.Requests == 0 || r.Traces == 0 {
+	if r.Rounds == 0 || r.Commands == 0 || r.Concurrent == 0 && !o.Deploys || r.Requests == 0 || r.Traces == 0 {
 		t.Errorf("nothing was done: %s", r)
 	}
 	return r
