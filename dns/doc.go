@@ -28,6 +28,7 @@
 //
 // The domain shoal. is the cluster's own (DNS has no reserved name for it, and
 // no such top-level domain exists): none of it is ever forwarded, nor is a name
-// that exists, for any type of record, nor the reverse of an address of a
-// network of this node.
+// that exists, nor the reverse of an address of a network of this node. Only a
+// host name or an alias with a dot, which may be a real domain, gets records
+// other than addresses from the resolvers.
 package dns

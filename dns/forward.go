@@ -57,6 +57,7 @@ type upstreams struct {
 	who       *asking
 	beside    *Asker    // whose Beside is asked first; nil: none
 	otherwise *mdns.Msg // the answer if that fails and there are no servers
+	empty     *mdns.Msg // the Zone's answer, if it has the name but not the record
 }
 
 // key identifies them in the cache: others may know other names.

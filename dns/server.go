@@ -426,8 +426,16 @@ func (s *Server) answer(a *Asker, req *mdns.Msg, rcode int) (*mdns.Msg, *upstrea
 	name := strings.TrimSuffix(lower(q.Name), ".")
 	m := reply(req)
 	m.Authoritative = true
-	if s.zone.Load().answer(a, name, q, m) {
-		return m, nil
+	if z := s.zone.Load(); z.answer(a, name, q, m) {
+		if len(m.Answer) > 0 || !z.sharedWithResolvers(a, name, q.Qtype) {
+			return m, nil
+		}
+		_, up := s.resolvers(a, req, reply(req))
+		if up == nil {
+			return m, nil
+		}
+		up.empty = m
+		return nil, up
 	}
 	if single := name != "" && strings.IndexByte(name, '.') < 0; single {
 		if a.NDots {
