@@ -54,6 +54,8 @@ type Asker struct {
 	NDots bool
 	// Search has the search domains of the task's resolv.conf.
 	Search []string
+	// ExtraHosts has the addresses of the task's extra hosts, by their names in lower case.
+	ExtraHosts map[string][]netip.Addr
 }
 
 // target is one thing that an answer names: a virtual IP or a task.

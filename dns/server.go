@@ -422,6 +422,15 @@ func (s *Server) answer(a *Asker, req *mdns.Msg, rcode int) (*mdns.Msg, *upstrea
 	if rcode != mdns.RcodeSuccess {
 		return failure(req, rcode), nil
 	}
+	m, up := s.lookUp(a, req)
+	if up != nil {
+		return nil, up
+	}
+	return s.orExtraHost(a, req, m), nil
+}
+
+// lookUp is answer for a valid query, without the extra hosts.
+func (s *Server) lookUp(a *Asker, req *mdns.Msg) (*mdns.Msg, *upstreams) {
 	q := req.Question[0]
 	name := strings.TrimSuffix(lower(q.Name), ".")
 	m := reply(req)

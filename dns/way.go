@@ -19,10 +19,13 @@ func (s *Server) outside(ctx context.Context, up *upstreams, req *mdns.Msg) (*md
 	}
 	if up.beside != nil {
 		if m := cmp.Or(s.beside(ctx, up.beside, req), up.otherwise); m != nil {
-			return m, fromUpstream
+			return s.orExtraHost(up.beside, req, m), fromUpstream
 		}
 	}
 	m, source := s.resolve(ctx, up, req)
+	if m.Rcode != mdns.RcodeSuccess {
+		return s.orExtraHost(up.who.asker(), req, m), source
+	}
 	o := req.IsEdns0()
 	if req.Question[0].Qtype != mdns.TypeAAAA || req.CheckingDisabled || o != nil && o.Do() {
 		return m, source

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -68,7 +69,8 @@ func (r *runner) resolveAs(t spec.Task) {
 func (r *runner) asker() names.Task {
 	t := r.task
 	a := names.Task{ID: t.ID, Host: r.cfg.HostAddr, Netns: r.ns, Port: r.dnsPort, NDots: ndots(t.Spec.DNSOptions),
-		Service: t.Service, Node: t.Node, NoForward: true, Docker: t.Spec.Owner.Kind == spec.OwnerDocker, Search: r.search}
+		Service: t.Service, Node: t.Node, NoForward: true, Docker: t.Spec.Owner.Kind == spec.OwnerDocker, Search: r.search,
+		ExtraHosts: extraHosts(t.Spec, r.cfg.HostAddr)}
 	for _, at := range withoutIPv6(t.Spec, t.Attachments) {
 		if at.Joined > r.resolves || at.Leaving != 0 && at.Leaving <= r.resolves {
 			continue
@@ -101,6 +103,22 @@ func (r *runner) asker() names.Task {
 		}
 	}
 	return a
+}
+
+// extraHosts returns the addresses of a task's extra hosts, by their names in lower case.
+func extraHosts(t spec.TaskSpec, node netip.Addr) map[string][]netip.Addr {
+	if len(t.ExtraHosts) == 0 {
+		return nil
+	}
+	out := map[string][]netip.Addr{}
+	for _, h := range t.ExtraHosts {
+		name, addr, err := spec.ParseExtraHost(h)
+		name, addr = strings.ToLower(name), cmp.Or(addr, node).Unmap()
+		if err == nil && addr.IsValid() {
+			out[name] = append(out[name], addr)
+		}
+	}
+	return out
 }
 
 // hasContainer reports whether a container of Docker's API on this node has a name. Tasks.mu is held.

@@ -30,6 +30,8 @@ type Task struct {
 	Search    []string          `json:"search,omitempty"`
 	Port      uint16            `json:"port"`             // of its sockets
 	Docker    bool              `json:"docker,omitempty"` // Docker's name server may run in its namespace, too
+
+	ExtraHosts map[string][]netip.Addr `json:"extra_hosts,omitempty"`
 }
 
 // Host is a DNS server with the tasks that it serves.
@@ -57,7 +59,8 @@ func NewHost(cfg dns.Config, docker func(Task) netip.AddrPort) *Host {
 
 func (h *Host) askerOf(t Task) *dns.Asker {
 	a := &dns.Asker{Task: t.ID, Service: t.Service, Networks: t.Networks, NoForward: t.NoForward, IPv6: t.IPv6,
-		Upstreams: t.Upstreams, Netns: t.Netns, Links: t.Links, Node: t.Node, Near: t.Near, Host: t.Host, NDots: t.NDots, Search: t.Search}
+		Upstreams: t.Upstreams, Netns: t.Netns, Links: t.Links, Node: t.Node, Near: t.Near, Host: t.Host, NDots: t.NDots, Search: t.Search,
+		ExtraHosts: t.ExtraHosts}
 	if t.Docker && h.docker != nil {
 		a.Beside = func() netip.AddrPort { return h.docker(t) }
 	}
