@@ -158,6 +158,7 @@ func (l list) declare(f *Flags) {
 		if l.remove == nil {
 			remove.set = l.withField(client.Without)
 		}
+		remove.set = warnOfAbsent(remove.set)
 		remove.declare(f)
 	}
 	put.declare(f)
