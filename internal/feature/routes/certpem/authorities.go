@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
-	"fmt"
 )
 
 // Authorities returns the certificates of a PEM file that clients' certificates are checked against.
@@ -24,7 +23,7 @@ func Authorities(data []byte) (all []*x509.Certificate, _ error) {
 	for block, rest := pem.Decode(c.Chain); block != nil; block, rest = pem.Decode(rest) {
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
-			return nil, fmt.Errorf("its certificate number %d can't be read: %w", len(all)+1, err)
+			return nil, unreadable(len(all)+1, err)
 		}
 		all = append(all, cert)
 	}

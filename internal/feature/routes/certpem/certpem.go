@@ -80,6 +80,9 @@ func Check(c spec.Certificate, now time.Time) error {
 	case bytes.Contains(c.Key, []byte("ENCRYPTED PRIVATE KEY")) || bytes.Contains(c.Key, []byte("Proc-Type:")):
 		return errors.New("its key has a passphrase: remove that with 'openssl pkey'")
 	}
+	if _, err := Leaf(c.Chain); err != nil {
+		return unreadable(1, err)
+	}
 	pair, err := tls.X509KeyPair(c.Chain, c.Key)
 	if err != nil {
 		return fmt.Errorf("its key and its first certificate are no pair (%w): the host's certificate comes first", err)

@@ -17,7 +17,7 @@ func follow(chain []byte, now time.Time) (leaf, top *x509.Certificate, err error
 	for block, more := pem.Decode(chain); block != nil; block, more = pem.Decode(more) {
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
-			return nil, nil, fmt.Errorf("its certificate number %d is damaged (%w): get the chain again", len(rest)+1, err)
+			return nil, nil, unreadable(len(rest)+1, err)
 		}
 		rest = append(rest, c)
 	}
@@ -41,6 +41,13 @@ func follow(chain []byte, now time.Time) (leaf, top *x509.Certificate, err error
 		rest = slices.Delete(rest, i, i+1)
 	}
 	return leaf, top, nil
+}
+
+// unreadable returns the error for a certificate that Go can't parse. Other programs accept more forms, such as explicit
+// curve parameters and negative serial numbers.
+func unreadable(number int, err error) error {
+	return fmt.Errorf("its certificate number %d is damaged, or has a form that Shoal doesn't support (%w): if 'openssl x509' "+
+		"can't read it either, get it again; otherwise leave it out if clients don't need it, or ask the CA for another", number, err)
 }
 
 func selfIssued(c *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, c.RawSubject) }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/feature/routes/certpem/certpemtest"
 )
 
 // chainOf returns a host's certificate, that of its issuer, and the host's key.
@@ -55,5 +57,22 @@ func TestDamagedChains(t *testing.T) {
 	}
 	if text, _ := Gap([]byte(leaf+issuer), now); text != "" {
 		t.Error(text)
+	}
+}
+
+// An unknown curve stands for all that other programs accept, and Go doesn't. A new copy of such a file doesn't help.
+func TestUnsupportedCertificates(t *testing.T) {
+	now := time.Now()
+	leaf, _, key := chainOf(t, now.Add(time.Hour))
+	valid := certpemtest.Valid("shop.org")
+	block, _ := pem.Decode(valid.Chain)
+	const p256, p192 = "\x2a\x86\x48\xce\x3d\x03\x01\x07", "\x2a\x86\x48\xce\x3d\x03\x01\x01"
+	block.Bytes = []byte(strings.Replace(string(block.Bytes), p256, p192, 1))
+	odd := string(pem.EncodeToMemory(block))
+	for file, want := range map[string]string{leaf + odd + key: "number 2", odd + string(valid.Key): "number 1"} {
+		err := CheckFile([]byte(file), []string{"shop.org"}, now)
+		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "doesn't support") {
+			t.Errorf("certificate %s: %v", want, err)
+		}
 	}
 }
