@@ -39,7 +39,9 @@ type node struct {
 	placed   map[announce.Placement]time.Duration
 	refuses  error
 	reads    int
-	longest  int // note
+	longest  int    // note
+	device   string // the addresses' interface
+	router   netip.Addr
 }
 
 func (n *node) Observe() (announce.State, error) {
@@ -49,6 +51,8 @@ func (n *node) Observe() (announce.State, error) {
 	return announce.State{Placed: maps.Clone(n.placed), Devices: []announce.Device{{
 		Name: "eth0", Up: true, MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1},
 		Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/16")},
+	}, {
+		Index: 1, Name: "eth1", Up: true, MAC: net.HardwareAddr{2, 0, 0, 0, 1, 1},
 	}}}, nil
 }
 
@@ -70,7 +74,6 @@ func (n *node) SealNote(text []byte) []byte {
 
 func (n *node) Open(announce.Device, func(announce.Frame)) (announce.Link, error) { return n, nil }
 func (*node) Watch(ctx context.Context, _ func()) error                           { <-ctx.Done(); return nil }
-func (*node) Router(announce.Device, bool) netip.Addr                             { return netip.Addr{} }
 func (*node) Send(announce.Frame) error                                           { return nil }
 func (*node) Close()                                                              {}
 func (*node) OpenNote(note []byte) ([]byte, bool)                                 { return note, true }
@@ -79,6 +82,11 @@ func (*node) OnNote(func([]byte))                                               
 func (n *node) View() *spec.View                                                  { return &n.view }
 func (*node) Applied(context.Context) error                                       { return nil }
 func (*node) Wake()                                                               {}
+
+func (n *node) Router(announce.Device, bool) (router netip.Addr) {
+	n.with(func() { router = n.router })
+	return router
+}
 
 func (n *node) with(fn func()) {
 	n.mu.Lock()
@@ -90,7 +98,7 @@ func (n *node) assign(addresses int) {
 	a := &assignment.Assignment{Assignment: dataplane.Assignment{Index: 1, Nodes: []spec.Node{{ID: "other"}, {ID: "self"}}}}
 	for i := range addresses {
 		a.Addresses = append(a.Addresses, spec.Address{
-			ID: fmt.Sprintf("id%010d", i), Name: fmt.Sprint("a", i), Announce: spec.AnnounceARP,
+			ID: fmt.Sprintf("id%010d", i), Name: fmt.Sprint("a", i), Announce: spec.AnnounceARP, Interface: n.device,
 			Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, 1, byte(i)})},
 		})
 	}

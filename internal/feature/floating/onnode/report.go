@@ -63,6 +63,8 @@ func (s state) finding() (doctor.Finding, bool) {
 	case s.fault != "":
 		return doctor.Warn(subject+"this node can't take over: "+s.fault,
 			"repair that, or exclude the node with 'shoal address update --constraint-add'"), true
+	case s.deadEnd.ip.IsValid():
+		return s.deadEnd.finding(subject), true
 	}
 	return doctor.Finding{}, false
 }

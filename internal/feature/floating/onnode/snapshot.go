@@ -47,6 +47,7 @@ type state struct {
 	foreign  string // another machine has the address
 	command  string // its last failure
 	shares   string // names the other address at its local one
+	deadEnd  deadEnd
 
 	takeovers, failures uint64
 }
@@ -58,7 +59,7 @@ func (k *Keeper) stateOf(a *address) state {
 	s := state{
 		id: a.ID, name: a.Name, holder: e.Holder(), moves: e.Moves(),
 		held:      a.out.Have && a.in.Present && (a.mode == election.Route || e.Stage() == election.Holding),
-		takeovers: a.shown.takeovers, failures: a.command.failures,
+		takeovers: a.shown.takeovers, failures: a.command.failures, deadEnd: deadEndOf(a),
 	}
 	if a.mode != election.Command { // a cloud drops what a former holder sends from the address
 		s.former = strings.Join(e.Former(), " ")
