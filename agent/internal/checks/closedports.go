@@ -29,7 +29,8 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View, 
 		return nil
 	}
 	client := someClient(v)
-	traced, others := 0, otherAddrs(v)
+	own, _ := net.InterfaceAddrs() // without them, only the underlay's address is checked
+	traced, others := 0, otherAddrs(own, v.Underlay.Addr)
 	var out []doctor.Finding
 	check := func(owner string, ports []spec.Port) {
 		for _, p := range ports[:min(len(ports), maxPortsOfOne, maxTracedPorts-traced)] {
@@ -55,7 +56,8 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View, 
 			case p.Floating == "" && !p.Addr.IsValid(): // one port stands for all
 				out, others = append(out, noWayBack(ctx, tracer, n, others, p)...), nil
 			case p.Floating != "":
-				out = append(out, noWayBack(ctx, tracer, n, []netip.Addr{to}, p)...)
+				floating, _ := v.AddressNamed(p.Floating)
+				out = append(out, noWayBack(ctx, tracer, n, floating.Addrs, p)...)
 			}
 		}
 	}
@@ -73,15 +75,24 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View, 
 // maxOtherAddrs bounds the node's further addresses that doctor traces a port at.
 const maxOtherAddrs = 16
 
-// otherAddrs returns the node's addresses that clients may use beside that of the underlay.
-func otherAddrs(v *spec.View) (out []netip.Addr) {
-	all, _ := net.InterfaceAddrs() // without them, only that one is checked
+// shoalAddrs6 has the IPv6 addresses of Shoal's own devices, which no client uses.
+var shoalAddrs6 = netip.PrefixFrom(reserved.ProxyAddr6, 48)
+
+// otherAddrs returns the node's addresses that clients may use beside that of the underlay. Those of the underlay's IP
+// version come first.
+func otherAddrs(all []net.Addr, underlay netip.Addr) []netip.Addr {
+	var same, other []netip.Addr
 	for _, a := range all {
 		p, err := netip.ParsePrefix(a.String())
-		if ip := p.Addr(); err == nil && ip.IsGlobalUnicast() && ip.Is6() == v.Underlay.Addr.Is6() && ip != v.Underlay.Addr {
-			out = append(out, ip)
+		switch ip := p.Addr(); {
+		case err != nil || !ip.IsGlobalUnicast() || ip == underlay || shoalAddrs6.Contains(ip):
+		case ip.Is6() == underlay.Is6():
+			same = append(same, ip)
+		default:
+			other = append(other, ip)
 		}
 	}
+	out := append(same, other...)
 	return out[:min(len(out), maxOtherAddrs)]
 }
 
