@@ -64,6 +64,8 @@ type Route struct {
 // NeedsLevel returns the feature level that the route's host and its options need.
 func (r Route) NeedsLevel() (int, string) {
 	switch {
+	case strings.Contains(r.Options, "rewrite-location") && r.options().RewriteLocation:
+		return levels.Locations, "rewrite-location"
 	case strings.Contains(r.Options, "client-ca") && r.options().ClientCAs != nil:
 		return levels.ClientCAs, "client-ca"
 	case strings.Contains(r.Options, "reject-encoded") && r.options().RejectEncoded != nil:

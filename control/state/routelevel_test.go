@@ -27,6 +27,11 @@ func TestOlderNodesServeNoRoutesWithNewerGuards(t *testing.T) {
 		t.Errorf("the cluster's challenge needs level %d, or is accepted beside an older node", level)
 	}
 
+	setLevel(28)
+	if err := c.respecify("shop", routed("a.test:80,reject-encoded=slash,rewrite-location")); !errors.Is(err, ErrLevel) {
+		t.Errorf("rewrite-location beside an older node: %v", err)
+	}
+
 	setLevel(26)
 	c.mustRespecify("shop", routed("a.test:80,reject-encoded=slash"))
 	a, _ := c.s.AssignmentFor(worker)

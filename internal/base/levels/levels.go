@@ -3,7 +3,7 @@
 package levels
 
 // Current is this build's level.
-const Current = 28
+const Current = 29
 
 // Code asks for a level by one of these names. A level has a name for each thing that depends on it.
 const (
@@ -70,6 +70,7 @@ const (
 	Deploys         = 28 // the managers keep what a stack was before its last deploy
 	Sharing         = 28 // containers share PID and IPC namespaces, and need the other container only at their start
 	ServicesFirst   = 28 // a service can have the name of a worker's container, which DNS then hides
+	Locations       = 29 // the option rewrite-location of routes
 )
 
 // Brings says, by level, what users get. docs/design/levels.md has the commit of each.
@@ -115,4 +116,5 @@ var Brings = []string{
 	27: "replicas go only to nodes for which their image has a variant; ACME profiles",
 	28: "jobs with a schedule; rollbacks of whole stacks; bridges show only the gateways that were asked for; " +
 		"containers that share PID or IPC namespaces, or take a port from a range; services go before workers' containers",
+	29: "routes that rewrite the redirects of replicas",
 }

@@ -75,6 +75,7 @@ type Options struct {
 	MaxBody         int64
 	StripPrefix     string
 	AddPrefix       string
+	RewriteLocation bool
 	RequestHeaders  []Header
 	ResponseHeaders []Header
 	Compress        bool

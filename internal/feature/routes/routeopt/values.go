@@ -52,6 +52,7 @@ func (o *Options) table(path string) []entry {
 		one("max-body", &o.MaxBody, parseSize),
 		one("strip-prefix", &o.StripPrefix, func(v string) (string, error) { return parsePrefix(cmp.Or(v, path)) }),
 		one("add-prefix", &o.AddPrefix, parsePrefix),
+		flag("rewrite-location", &o.RewriteLocation),
 		many("request-header", &o.RequestHeaders, parseHeader),
 		many("response-header", &o.ResponseHeaders, parseHeader),
 		flag("compress", &o.Compress),

@@ -28,6 +28,7 @@ func (x *exchange) relay(resp *http.Response, arrived bool) error {
 		h.Add("Trailer", name)
 	}
 	x.setCookies(h)
+	x.rewriteLocation(h)
 	if x.compresses(resp, h) {
 		x.gzip = compressors.Get().(*gzip.Writer)
 		x.gzip.Reset(x.w)
