@@ -48,6 +48,7 @@ func TestWithRegistry(t *testing.T) {
 	run("Registries", testRegistries)
 	run("DockerImages", testDockerImages)
 	run("DeployKeepsTasks", testDeployKeepsTasks)
+	run("PullAfterLoad", testPullAfterLoad)
 	run("OldCopyOfATag", testOldCopyOfATag) // cuts node1 off from the registry
 }
 

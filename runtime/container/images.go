@@ -528,9 +528,23 @@ func (e *Executor) Save(ctx context.Context, refs []string, w io.Writer) error {
 			}
 			return err
 		}
+		if err := checkParts(ctx, c.ContentStore(), r, img.Target()); err != nil {
+			return err
+		}
 		opts = append(opts, archive.WithImage(c.ImageService(), img.Name()))
 	}
 	return e.unavailable(c.Export(ctx, w, opts...))
+}
+
+// checkParts fails if the store lacks a layer of an image's variant for this platform. An export would leave out all
+// of that variant, without an error. The export itself reports other problems.
+func checkParts(ctx context.Context, store content.Provider, image string, top ocispec.Descriptor) error {
+	available, _, _, missing, err := images.Check(ctx, store, top, platforms.DefaultStrict())
+	if err == nil && available && len(missing) > 0 {
+		return fmt.Errorf("image %s can't be saved, because this node lacks its part %s: pull or load the image again",
+			shown(image), missing[0].Digest)
+	}
+	return nil
 }
 
 // InspectImage returns an image's own configuration, as it is.

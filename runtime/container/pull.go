@@ -290,6 +290,9 @@ func (e *Executor) pullOnce(ctx context.Context, q pulling, got *transfer, tell 
 
 // pullAs has containerd fetch what is missing of an image, unpack it, and give it its name.
 func (e *Executor) pullAs(ctx context.Context, c *client.Client, name string, from remotes.Resolver, labels map[string]string, more ...client.RemoteOpt) error {
+	// containerd skips a layer whose files it has unpacked from another, such as one with another compression.
+	// A save, a push and other nodes need the layer itself.
+	more = append(more, client.WithUnpackOpts([]client.UnpackOpt{client.WithUnpackFetchAllContent()}))
 	_, err := c.Pull(ctx, name, append(more, client.WithPullUnpack, client.WithResolver(from), client.WithPullSnapshotter(e.cfg.Snapshotter), client.WithPullLabels(labels))...)
 	return err
 }
