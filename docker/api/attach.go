@@ -170,7 +170,26 @@ func (s *Server) talk(w http.ResponseWriter, r *http.Request, x *session, raw bo
 	if _, err := io.WriteString(conn, head); err == nil {
 		s.connect(serving(r), x, conn, buf, raw, before)
 	}
+	if x.start.GetStdin() {
+		endOutput(serving(r), conn)
+	}
 	return nil
+}
+
+// lingerTime is how long a client may take to read the end of a session's output, and to hang up.
+const lingerTime = time.Minute
+
+// endOutput ends the output of a session, and discards its input until the client hangs up. Closing a connection with
+// unread input resets it, and the client then fails although the program has succeeded.
+func endOutput(ctx context.Context, conn net.Conn) {
+	half, ok := conn.(interface{ CloseWrite() error })
+	if !ok || half.CloseWrite() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lingerTime)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	_, _ = io.Copy(io.Discard, conn) // nothing reads the input any more
 }
 
 // connect runs a session over a client's connection. in reads from that.
