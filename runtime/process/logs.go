@@ -159,6 +159,9 @@ func (r *logReader) next() (line []byte, note string, ok bool, err error) {
 			}
 			return nil, "", false, nil
 		}
+		if st, err := r.f.Stat(); err == nil && st.Size() > r.at {
+			continue // the file got its last lines between the read and the rotation
+		}
 		if i < 0 {
 			i = oldest(r.path) + 1 // this one is gone: so are all before the oldest
 		}
