@@ -2,6 +2,7 @@ package serviceflags
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -24,7 +25,7 @@ func blobList(kind spec.BlobKind, field func(*shoalv1.TaskSpec) *[]*shoalv1.Blob
 		help: fmt.Sprintf("give access to a %s: NAME, or source=NAME with target=, uid=, gid= or mode=, "+
 			"separated by commas (repeatable)", kind),
 		add:   variant{help: fmt.Sprintf("add or update a %s, as in 'svc create --%[1]s' (repeatable)", kind)},
-		rm:    variant{help: fmt.Sprintf("remove a %s by its name (repeatable)", kind)},
+		rm:    variant{help: fmt.Sprintf("remove a %s by its name, or by target=PATH (repeatable)", kind)},
 		offer: func(agent func() *client.Client) cobra.CompletionFunc { return complete.Blobs(agent, kind) },
 		put: func(d *draft, texts []string) error {
 			refs := field(d.Spec.Task)
@@ -39,8 +40,24 @@ func blobList(kind spec.BlobKind, field func(*shoalv1.TaskSpec) *[]*shoalv1.Blob
 		},
 		remove: func(d *draft, names []string) error {
 			refs := field(d.Spec.Task)
-			*refs = client.WithoutBlobs(*refs, names)
+			image := d.Spec.Task.GetContainer().GetImage() != ""
+			*refs = slices.DeleteFunc(client.WithoutBlobs(*refs, names), func(have *shoalv1.BlobRef) bool {
+				return slices.ContainsFunc(names, func(text string) bool { return describes(kind, text, have, image) })
+			})
 			return nil
 		},
 	}
+}
+
+// describes reports whether a text in the form of --secret has the source of a reference, its target, or both.
+func describes(kind spec.BlobKind, text string, have *shoalv1.BlobRef, image bool) bool {
+	given, err := spec.ParseBlobRef(kind, text)
+	if err != nil { // the source may be left out beside a target
+		given, err = spec.ParseBlobRef(kind, "source="+have.Name+","+text)
+		if err != nil || given.Target == "" {
+			return false
+		}
+	}
+	at := spec.BlobRef{Name: have.Name, Target: have.Target}.Path(kind, image)
+	return (given.Name == have.Name || given.Name == have.Id) && (given.Target == "" || given.Path(kind, image) == at)
 }
