@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"os/exec"
 	"path/filepath"
 	"testing"
 )
@@ -14,4 +15,14 @@ func testPullAfterLoad(t *testing.T, r *registry) {
 	saved := filepath.Join(t.TempDir(), "twin.tar")
 	r.ok("node1", "shoal image save -o %s %s", saved, name)
 	r.ok("node2", "shoal image load -i %s", saved)
+}
+
+func testLoadCompressed(t *testing.T, r *registry) {
+	archive := web(t, "amd64", "compressed").archive(t, "small:1")
+	if out, err := exec.Command("gzip", "-1", archive).CombinedOutput(); err != nil {
+		t.Fatalf("gzip: %v: %s", err, out)
+	}
+	if got := r.ok("node1", "shoal image load -i %s.gz", archive); got != "Loaded image: small:1" {
+		t.Errorf("the load printed %q", got)
+	}
 }

@@ -49,6 +49,7 @@ func TestWithRegistry(t *testing.T) {
 	run("DockerImages", testDockerImages)
 	run("DeployKeepsTasks", testDeployKeepsTasks)
 	run("PullAfterLoad", testPullAfterLoad)
+	run("LoadCompressed", testLoadCompressed)
 	run("OldCopyOfATag", testOldCopyOfATag) // cuts node1 off from the registry
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/containerd/containerd/v2/core/images/archive"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
+	"github.com/moby/go-archive/compression"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
@@ -446,7 +447,7 @@ func (l loadable) Match(p ocispec.Platform) bool {
 }
 
 // Load reads an archive of docker save, or an OCI layout in a tar, and returns the
-// names of the images in it.
+// names of the images in it. The archive may be compressed.
 func (e *Executor) Load(ctx context.Context, r io.Reader, name string) (_ []string, err error) {
 	c, ctx, err := e.conn(ctx)
 	if err != nil {
@@ -472,7 +473,12 @@ func (e *Executor) Load(ctx context.Context, r io.Reader, name string) (_ []stri
 		return nil, err
 	}
 	defer func() { done(err != nil) }()
-	imgs, err := e.importChecked(ctx, c, r, client.WithImageRefTranslator(translate), client.WithImageLabels(e.imageLabels("load", false)), client.WithImportPlatform(loadable{platforms.DefaultStrict()}), client.WithSkipMissing(),
+	plain, err := compression.DecompressStream(r)
+	if err != nil {
+		return nil, cause.Errorf(cause.BadArchive, "can't decompress the archive: %w", err)
+	}
+	defer func() { _ = plain.Close() }() // the import reports errors of the stream
+	imgs, err := e.importChecked(ctx, c, plain, client.WithImageRefTranslator(translate), client.WithImageLabels(e.imageLabels("load", false)), client.WithImportPlatform(loadable{platforms.DefaultStrict()}), client.WithSkipMissing(),
 		client.WithDigestRef(func(d digest.Digest) string {
 			if name != "" {
 				return prefix

@@ -18,7 +18,7 @@ func imageLoad(c *cli.Env) *cobra.Command {
 	var node, input, name string
 	var quiet, allNodes bool
 	cmd := &cobra.Command{Use: "load", Short: "Load images from a tar archive into a node, or all nodes", Args: cli.Exactly(0),
-		Long:    "Load reads a tar archive from a file or standard input, and prints the names of its images.\nThe archive is from 'docker save', or contains an OCI layout. With --all-nodes the other\nnodes then copy the missing parts from this node.",
+		Long:    "Load reads a tar archive from a file or standard input, and prints the names of its images.\nThe archive is from 'docker save', or contains an OCI layout. It can be compressed with\ngzip, bzip2, zstd, or xz if the node has that program. With --all-nodes the other nodes\nthen copy the missing parts from this node.",
 		Example: "  shoal image load -i web.tar\n  docker save web:1.4 | shoal image load --node node2\n  docker save web:1.4 | shoal image load --all-nodes",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var others *spread
