@@ -38,7 +38,6 @@ import (
 
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/kernel/fstab"
-	"github.com/shoalnet/shoal/internal/kernel/proc"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
 )
@@ -214,15 +213,8 @@ func (e *Executor) clearBundle(id string, err error) error {
 	if _, err := os.Stat(hidden); err != nil {
 		return nil // it is there for another reason, or not to be seen from here
 	}
-	pids, err := proc.PIDs()
-	if err != nil {
+	if pid, err := e.shimOf(id); err != nil || pid != 0 {
 		return err
-	}
-	for _, pid := range pids {
-		args := proc.Args(pid)
-		if len(args) > 0 && strings.HasPrefix(filepath.Base(args[0]), "containerd-shim") && slices.Contains(args, id) && slices.Contains(args, e.cfg.Namespace) {
-			return nil
-		}
 	}
 	e.log.Info("removing leftovers of a killed containerd", "task", id, "directory", bundle)
 	if err := mount.UnmountAll(filepath.Join(bundle, "rootfs"), 0); err != nil {
@@ -613,7 +605,7 @@ func (e *Executor) Release(ctx context.Context, id string) error {
 
 // end ends a container's program, and everything that it has started.
 func (e *Executor) end(ctx context.Context, ctr client.Container) error {
-	t, err := ctr.Task(ctx, nil)
+	t, err := e.endingTask(ctx, ctr)
 	if errdefs.IsNotFound(err) {
 		// It may be that its shim alone has forgotten it: whoever asked for its end before,
 		// or containerd, was killed at it. To containerd the task is there then, and in the

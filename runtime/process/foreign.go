@@ -346,7 +346,7 @@ func (r *Runtime) stopForeign(ctx context.Context, id string, x runtime.Executor
 	}
 	if sig != syscall.SIGKILL && grace > 0 {
 		if err := signal(sig, false); err != nil && !errors.Is(err, runtime.ErrNotFound) {
-			return err
+			return r.stopDirectly(ctx, id, sig, grace, err)
 		}
 		for limit := time.Now().Add(grace); time.Now().Before(limit); {
 			st, err := r.Status(ctx, id)
@@ -361,7 +361,7 @@ func (r *Runtime) stopForeign(ctx context.Context, id string, x runtime.Executor
 		}
 	}
 	if err := signal(syscall.SIGKILL, true); err != nil && !errors.Is(err, runtime.ErrNotFound) {
-		return err
+		return r.stopDirectly(ctx, id, syscall.SIGKILL, 0, err)
 	}
 	return r.settle(ctx, id)
 }
