@@ -107,6 +107,7 @@ func (m *member) list() partlist.List {
 		checks.Conntrack(cfg.Tracer),
 		checks.BalancerTable(cfg.VIP),
 		checks.Tasks{Faults: cfg.Runtime.Faults, Down: m.tasks.Down, Unheard: m.reports.Unheard},
+		checks.Memory{Statuses: m.tasks.Statuses, Find: m.tasks.Find, Usage: cfg.Runtime.Usage},
 		checks.Docker(cfg.DockerFindings),
 		checks.Firewall{
 			DropRules: cfg.DropRules, Blocked: cfg.Blocked, Tracer: cfg.Tracer, EncryptionPort: cfg.EncryptionPort,
