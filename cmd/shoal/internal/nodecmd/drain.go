@@ -85,6 +85,25 @@ func followDrain(ctx context.Context, c *cli.Env, d *drain, detach, quiet bool) 
 	return nil
 }
 
+// noteRemaining names the replicas that still run on a drained node, because users switch it off next. That is usual,
+// so it is no warning.
+func noteRemaining(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo) {
+	tasks, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{Node: n.GetId()})
+	if err != nil || n.GetStatus() != spec.NodeReady {
+		return
+	}
+	var names []string
+	for _, t := range tasks {
+		if t.GetService() != "" && !client.Ended(t) {
+			names = append(names, t.GetName())
+		}
+	}
+	if len(names) > 0 {
+		fmt.Fprintf(c.Err, "note: %s isn't empty yet, and still runs %s: check 'shoal node ps %[1]s' before you switch it off\n",
+			n.GetName(), spec.FormatNames(names))
+	}
+}
+
 // dataOn returns the warning for the removal of a node that has data which no other node has, or "".
 func dataOn(ctx context.Context, c *cli.Env, node *shoalv1.NodeInfo) (string, error) {
 	known, err := c.API().Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})

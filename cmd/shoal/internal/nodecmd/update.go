@@ -25,7 +25,8 @@ func nodeUpdate(c *cli.Env) *cobra.Command {
 		Long: `Update changes a node. A drain moves the node's replicas to other nodes. A replica that
 has a volume of its own takes it along, and the command waits for that. It fails if such a
 replica has to stay because no other node has room, or if any replica has to stay because too
-many others of its service are down (--update-parallelism).`,
+many others of its service are down (--update-parallelism). Other replicas may still run on
+the node when the command returns. It then names them.`,
 		Example: `  shoal node update --availability drain node2     # move its replicas to other nodes
   shoal node update --role manager node3
   shoal node update --label-add disk=ssd node1
@@ -80,13 +81,14 @@ many others of its service are down (--update-parallelism).`,
 					return cli.PendingError{Err: err}
 				}
 				awaitClients(cmd.Context(), c, resp.GetNode())
+				noteRemaining(cmd.Context(), c, resp.GetNode())
 			}
 			converge.WarnOfDoors(cmd.Context(), c)
 			fmt.Fprintln(c.Out, resp.Node.Name)
 			return nil
 		}}
 	f := cmd.Flags()
-	f.BoolVarP(&detach, "detach", "d", false, "don't wait for the replicas, volumes and addresses that a drain moves")
+	f.BoolVarP(&detach, "detach", "d", false, "don't wait for the volumes and addresses that a drain moves, or for its replicas' turns")
 	f.BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
 	f.StringVar(&name, "name", "", "rename the node in the cluster")
 	f.StringVar(&role, "role", "", "role of the node: manager or worker")
