@@ -121,6 +121,13 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 		}
 	})
 	res, err := s.h.ProposeWhenFree(ctx, state.Command{UpdateService: cmd})
+	if err != nil && cmd.Rollback {
+		s.h.Read(func(st *state.State) {
+			if v, unknown := st.Service(cmd.Ref); unknown == nil {
+				err = explainRollback(v, err)
+			}
+		})
+	}
 	if err != nil {
 		return nil, err
 	}

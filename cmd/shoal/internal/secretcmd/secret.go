@@ -213,6 +213,7 @@ func blobRm(c *cli.Env, k spec.BlobKind) *cobra.Command {
 					continue
 				}
 				fmt.Fprintln(c.Out, a)
+				warnOfRollbacks(cmd.Context(), c, k, bs[0].GetId(), bs[0].GetName())
 			}
 			return errors.Join(errs...)
 		}}
