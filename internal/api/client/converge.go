@@ -225,12 +225,8 @@ func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 	} else if t.over.IsZero() {
 		t.over = time.Now()
 	} else if time.Since(t.over) > giveUpAfter {
-		limit := fmt.Sprintf("--restart-max-attempts %d", sp.GetRestartMax())
-		if c := sp.GetRestartCondition(); c == spec.RestartNone {
-			limit = "--restart-condition " + c
-		}
 		return now, fmt.Errorf("service %s exists, but its replicas are no longer restarted (%s): %s: task %s %s: %s: see 'shoal svc ps %s'",
-			name, limit, now.Line, last.Name, last.GetStatus().GetState(), last.GetStatus().GetMessage(), name)
+			name, restartLimit(sp), now.Line, last.Name, last.GetStatus().GetState(), last.GetStatus().GetMessage(), name)
 	}
 	return now, nil
 }

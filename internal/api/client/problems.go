@@ -43,6 +43,10 @@ func ServiceProblems(services []*shoalv1.Service, tasks []*shoalv1.Task) []Servi
 			if why, choices, ok := Unplaced(t); ok {
 				p.Reason, p.Hint = why, choices
 			}
+			if lostWith(t) == "" && slices.Contains(GivenUp(s, own), t) {
+				p.Reason += "; it is no longer restarted (" + restartLimit(s.GetSpec()) + ")"
+				p.Hint += "; " + advice.ReplaceReplicas.For(s.GetSpec().GetName()) + " starts it again"
+			}
 			out = append(out, p)
 		}
 	}
@@ -160,6 +164,14 @@ func serviceHint(service string, t *shoalv1.Task) string {
 		return imageHint
 	}
 	return fmt.Sprintf("see the program's output with 'shoal svc logs %s'", service)
+}
+
+// restartLimit returns the setting that ends a service's restarts.
+func restartLimit(sp *shoalv1.ServiceSpec) string {
+	if c := sp.GetRestartCondition(); c == spec.RestartNone {
+		return "--restart-condition " + c
+	}
+	return fmt.Sprintf("--restart-max-attempts %d", sp.GetRestartMax())
 }
 
 // oneLine joins a text's lines.
