@@ -42,10 +42,11 @@ func (s *State) RunsProxy(nodeID string) bool {
 // proxyOn returns the proxy's settings as a node gets them. A node that was downgraded would serve routes without the
 // protection of their options, so it gets a constraint that it doesn't meet.
 func (x *routing) proxyOn(n *node, p spec.Proxy) spec.Proxy {
-	if n.Level < levels.RouteOptions && x.needs[levels.RouteOptions] > 0 {
+	newer := x.needs[min(max(n.Level, 0), levels.Current)+1:]
+	if slices.ContainsFunc(newer, func(routes int) bool { return routes > 0 }) {
 		p.Constraints = append(slices.Clip(p.Constraints), "node.id!="+n.ID)
 	}
-	if x.needs[levels.ClientCAs] > 0 {
+	if slices.Max(x.needs[levels.ClientCAs:]) > 0 {
 		p.Constraints = append(slices.Clip(p.Constraints), routeopt.NeedsClientCAs)
 	}
 	return p

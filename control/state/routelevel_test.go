@@ -32,6 +32,16 @@ func TestOlderNodesServeNoRoutesWithNewerGuards(t *testing.T) {
 		t.Errorf("rewrite-location beside an older node: %v", err)
 	}
 
+	setLevel(29)
+	c.mustRespecify("shop", routed("a.test:80,rewrite-location"))
+	if !c.s.RunsProxy(worker) {
+		t.Error("a node that knows rewrite-location runs no proxy")
+	}
+	setLevel(28)
+	if c.s.RunsProxy(worker) {
+		t.Error("a downgraded node runs a proxy that can't parse rewrite-location")
+	}
+
 	setLevel(26)
 	c.mustRespecify("shop", routed("a.test:80,reject-encoded=slash"))
 	a, _ := c.s.AssignmentFor(worker)

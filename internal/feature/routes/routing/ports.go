@@ -54,6 +54,8 @@ func LeadsToReplicas(routes []spec.Route, target string) bool {
 // ProxyLevel returns the feature level below which a proxy would serve some requests of a route without its guards.
 func ProxyLevel(r spec.Route) int {
 	switch o := Options(r); {
+	case o.RewriteLocation: // an older proxy can't parse the options, and so loses the guards among them
+		return levels.Locations
 	case o.ClientCAs != nil || o.RejectEncoded != nil:
 		return levels.ClientCAs
 	case r.Options != "":
