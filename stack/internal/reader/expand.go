@@ -208,7 +208,9 @@ func (e *expansion) scalar(n *yaml.Node, path []string) (v any, err error) {
 	if isText && matches("services.*.ports.*", path) {
 		return v, e.budget.spendOnPorts(v.(string))
 	}
-	return typed(v, path, e.docker, substituted)
+	v, err = typed(v, path, e.docker, substituted)
+	e.warnOfMisread(n, v, path)
+	return v, err
 }
 
 func (e *expansion) warn(n *yaml.Node, format string, args ...any) {

@@ -76,15 +76,19 @@ func matches(pattern string, path []string) bool {
 	return pattern == ""
 }
 
-// typed returns a value in the type that its key needs. Docker's rules convert only what a variable gave.
-func typed(v any, path []string, docker, substituted bool) (any, error) {
-	var k kind
-	for pattern, of := range kinds {
+// kindOf returns the kind of a key, or 0 if its value needs no conversion.
+func kindOf(path []string) kind {
+	for pattern, k := range kinds {
 		if matches(pattern, path) {
-			k = of
-			break
+			return k
 		}
 	}
+	return 0
+}
+
+// typed returns a value in the type that its key needs. Docker's rules convert only what a variable gave.
+func typed(v any, path []string, docker, substituted bool) (any, error) {
+	k := kindOf(path)
 	if k == 0 || v == nil || docker && !substituted {
 		return v, nil
 	}
