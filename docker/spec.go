@@ -389,7 +389,7 @@ func toMount(m mount.Mount, warn func(string, ...any)) (spec.Mount, error) {
 		out.Subpath = v.Subpath
 	}
 	if t := m.TmpfsOptions; t != nil {
-		out.Size, out.Mode = t.SizeBytes, uint32(t.Mode.Perm())
+		out.Size, out.Mode = t.SizeBytes, uint32(t.Mode&0o7777) // Docker passes the number to the kernel
 		if t.Mode&os.ModeSticky != 0 {
 			out.Mode |= 0o1000
 		}
@@ -617,10 +617,7 @@ func mountOf(m spec.Mount) mount.Mount {
 		}
 	case spec.MountTmpfs:
 		if m.Size != 0 || m.Mode != 0 || len(m.Options) > 0 {
-			out.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: m.Size, Mode: os.FileMode(m.Mode & 0o777)}
-			if m.Mode&0o1000 != 0 {
-				out.TmpfsOptions.Mode |= os.ModeSticky
-			}
+			out.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: m.Size, Mode: os.FileMode(m.Mode)}
 			for _, o := range m.Options {
 				out.TmpfsOptions.Options = append(out.TmpfsOptions.Options, strings.SplitN(o, "=", 2))
 			}

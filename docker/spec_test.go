@@ -79,7 +79,7 @@ func (r rnd) docker() swarm.ServiceSpec {
 			case mount.TypeVolume:
 				m.Source, m.VolumeOptions = "vol", maybe(r, &mount.VolumeOptions{NoCopy: r.IntN(2) == 0, Labels: r.labels(), Subpath: maybe(r, "part"), DriverConfig: maybe(r, &mount.Driver{Name: pick(r, "", "local"), Options: maybe(r, map[string]string{"type": "nfs", "o": "addr=10.0.0.9", "device": ":/x"})})})
 			case mount.TypeTmpfs:
-				m.TmpfsOptions = maybe(r, &mount.TmpfsOptions{SizeBytes: 1 << 20, Mode: pick[os.FileMode](r, 0, 0o700, 0o777|os.ModeSticky)})
+				m.TmpfsOptions = maybe(r, &mount.TmpfsOptions{SizeBytes: 1 << 20, Mode: pick[os.FileMode](r, 0, 0o700, 0o1777)})
 			}
 			return m
 		}),
