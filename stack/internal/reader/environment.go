@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/docker/cli/pkg/kvfile"
+
+	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
 // environment rewrites a service's environment as a mapping, and fills in the values that it leaves out.
@@ -109,6 +111,9 @@ func (r *reader) readEnvFile(l *layer, path string, raw bool, env map[string]any
 		value, ok := l.vars.lookup(name)
 		return value, ok && r.budget.spend(len(value), 0) == nil && (!l.docker || !l.vars.onlyInFile(name))
 	})
+	if split := textfile.SplitValue(path, text); err != nil && split != nil && !raw {
+		return fmt.Errorf("%w: move the variable to the key environment, or add --compose", split)
+	}
 	if err == nil {
 		err = r.budget.spend(0, len(lines))
 	}

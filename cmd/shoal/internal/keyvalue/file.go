@@ -63,6 +63,9 @@ func FileLines(flag string, files []string) ([]string, error) {
 			return nil
 		})
 		if err != nil {
+			if split := textfile.SplitValue(file, text); split != nil {
+				err = fmt.Errorf("%s %w: move that variable to the command line", flag, split)
+			}
 			return nil, err
 		}
 	}

@@ -67,3 +67,14 @@ func FuzzFileLines(f *testing.F) {
 		}
 	})
 }
+
+func TestValueOfSeveralLines(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "env")
+	if err := os.WriteFile(file, []byte("A=1\nKEY=\"first\nsecret words\"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err := FileLines("--env-file", []string{file})
+	if err == nil || !strings.Contains(err.Error(), "env:2: the quoted value of KEY has several lines") || strings.Contains(err.Error(), "secret") {
+		t.Errorf("error %v, want one that names KEY and hides its value", err)
+	}
+}
