@@ -163,15 +163,18 @@ func (c *Client) fate(ctx context.Context, id string) (*shoalv1.Task, error) {
 }
 
 // ServiceLogs passes the output of all of a service's tasks on. With Follow it takes
-// up the tasks that come, and ends when the service is removed, which it says.
+// up the tasks that come, and ends when the service is removed, which it says. The stored
+// lines come in order of time, unless they are very many or their node is slow.
 func (c *Client) ServiceLogs(ctx context.Context, id, name string, o LogOptions, s LogSink) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var mu sync.Mutex
-	sink := LogSink{
-		Line: func(t *shoalv1.Task, m *shoalv1.LogsResponse) { mu.Lock(); defer mu.Unlock(); s.Line(t, m) },
-		Note: func(t *shoalv1.Task, text string) { mu.Lock(); defer mu.Unlock(); s.Note(t, text) },
+	wait := logSpeak // a slow node doesn't hold up the others for longer
+	if o.Follow {
+		wait = logPoll
 	}
+	sink, release := inOrder(s, wait)
+	defer release()
+	var mu sync.Mutex
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	var firstErr error
