@@ -127,7 +127,7 @@ func (e *Executor) mountsAgain(ctx context.Context, b runtime.Box, root string) 
 		if p.user.Type == spec.MountBind {
 			err = e.bind(p, *p.user)
 		} else if _, err = e.cfg.Volumes.Get(p.user.VolumeName(b.ID)); err == nil {
-			err = e.volume(ctx, m, p, b.ID, "")
+			err = e.volume(ctx, m, p, b.Task, "")
 		}
 		if err != nil {
 			return nil, nil, err

@@ -142,7 +142,7 @@ func (e *Executor) sources(ctx context.Context, m *mounted, t runtime.Task, imag
 				err = e.bind(p, *p.user)
 			}
 		case spec.MountVolume:
-			err = e.volume(ctx, m, p, t.ID, image)
+			err = e.volume(ctx, m, p, t, image)
 		}
 		if err != nil {
 			return err
@@ -153,14 +153,14 @@ func (e *Executor) sources(ctx context.Context, m *mounted, t runtime.Task, imag
 
 // volume finds or makes the volume at a place. An empty one begins with what the image has
 // there, as in Docker.
-func (e *Executor) volume(ctx context.Context, m *mounted, p *place, id, image string) error {
+func (e *Executor) volume(ctx context.Context, m *mounted, p *place, t runtime.Task, image string) error {
 	if e.cfg.Volumes == nil {
 		return errors.New("this node doesn't support volumes")
 	}
-	want := volume.Volume{Name: p.user.VolumeName(id), Labels: p.user.Labels, Options: p.user.DriverOpts}
+	want := volume.Volume{Name: p.user.VolumeName(t.ID), Labels: p.user.Labels, Options: p.user.DriverOpts}
 	want.Plugin = spec.VolumePlugin(p.user.Driver)
 	if p.user.Source == "" {
-		want.Task = id
+		want.Task = t.ID
 	}
 	var fill volume.Filler
 	if image != "" && !p.user.NoCopy && p.user.Subpath == "" {
@@ -170,7 +170,16 @@ func (e *Executor) volume(ctx context.Context, m *mounted, p *place, id, image s
 		}
 		// Without a filler, nothing is written to a volume, which may be on another's server.
 		if fi, err := os.Stat(from); !errors.Is(err, os.ErrNotExist) && (err != nil || fi.IsDir()) {
-			fill = func(ctx context.Context, to string) (bool, error) { return true, volume.Copy(ctx, from, to) }
+			fill = func(ctx context.Context, to string) (bool, error) {
+				v, err := e.cfg.Volumes.Get(want.Name)
+				if err != nil {
+					return false, err
+				}
+				if err := volume.Copy(ctx, from, to); err != nil {
+					return false, err
+				}
+				return true, keepOwner(v.Path, to, uidIn(image, t.Spec.User))
+			}
 		}
 	}
 	v, release, err := e.cfg.Volumes.Use(ctx, want, fill)
