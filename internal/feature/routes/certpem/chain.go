@@ -79,6 +79,10 @@ func ChainWarning(data []byte) string {
 	if leaf, err := Leaf(c.Chain); err != nil || len(c.Key) == 0 || len(leaf.DNSNames) == 0 {
 		return ""
 	}
-	text, _ := Gap(c.Chain, time.Now())
-	return text
+	for _, pair := range Pairs(c) {
+		if text, _ := Gap(pair.Chain, time.Now()); text != "" {
+			return text
+		}
+	}
+	return ""
 }

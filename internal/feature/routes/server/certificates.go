@@ -6,16 +6,19 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
 	"github.com/shoalnet/shoal/internal/feature/routes/htpasswd"
 	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // certificates has what the hosts keep secret: their keys, the users of their basic auth, and their client CAs.
 type certificates struct {
 	mu     sync.RWMutex
-	byHost map[string]*tls.Certificate
+	byHost map[string][]tls.Certificate
 	logins map[string]map[string]login // by host and secret
 }
 
@@ -39,7 +42,7 @@ func parseLogin(data []byte) (login, error) {
 
 // update applies changes. A host keeps its certificate if the new one can't be read.
 func (c *certificates) update(changes map[string]*wire.Certificate, all bool, warn func(string)) {
-	parsed := map[string]*tls.Certificate{}
+	parsed := map[string][]tls.Certificate{}
 	logins := map[string]map[string]login{}
 	for host, pem := range changes {
 		if pem == nil {
@@ -58,21 +61,21 @@ func (c *certificates) update(changes map[string]*wire.Certificate, all bool, wa
 		if onlyLogins(pem) {
 			continue
 		}
-		cert, err := tls.X509KeyPair(pem.Chain, pem.Key)
+		pairs, err := parsePairs(pem)
 		if err != nil {
 			warn(fmt.Sprintf("can't use the certificate of %s: %v", host, err))
 			continue
 		}
-		parsed[host] = &cert
+		parsed[host] = pairs
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byHost == nil {
-		c.byHost, c.logins = map[string]*tls.Certificate{}, map[string]map[string]login{}
+		c.byHost, c.logins = map[string][]tls.Certificate{}, map[string]map[string]login{}
 	}
 	if all {
 		clear(c.logins)
-		maps.DeleteFunc(c.byHost, func(host string, _ *tls.Certificate) bool { return changes[host] == nil })
+		maps.DeleteFunc(c.byHost, func(host string, _ []tls.Certificate) bool { return changes[host] == nil })
 	}
 	for host, pem := range changes {
 		if delete(c.logins, host); pem == nil || onlyLogins(pem) {
@@ -83,9 +86,35 @@ func (c *certificates) update(changes map[string]*wire.Certificate, all bool, wa
 	maps.Copy(c.logins, logins)
 }
 
+// parsePairs returns a host's certificates with their keys, at least one.
+func parsePairs(c *wire.Certificate) ([]tls.Certificate, error) {
+	var pairs []tls.Certificate
+	for _, p := range certpem.Pairs(spec.Certificate{Chain: c.Chain, Key: c.Key}) {
+		pair, err := tls.X509KeyPair(p.Chain, p.Key)
+		if err != nil {
+			return nil, err
+		}
+		pairs = append(pairs, pair)
+	}
+	return pairs, nil
+}
+
+// choosePair returns the first certificate that a client supports and that is valid now, or else the first of all.
+func choosePair(hello *tls.ClientHelloInfo, pairs []tls.Certificate) *tls.Certificate {
+	if len(pairs) > 1 {
+		now := time.Now()
+		for i := range pairs {
+			if p := &pairs[i]; now.After(p.Leaf.NotBefore) && now.Before(p.Leaf.NotAfter) && hello.SupportsCertificate(p) == nil {
+				return p
+			}
+		}
+	}
+	return &pairs[0]
+}
+
 func onlyLogins(c *wire.Certificate) bool { return len(c.Chain) == 0 && len(c.Logins) > 0 }
 
-func (c *certificates) of(host string) *tls.Certificate {
+func (c *certificates) of(host string) []tls.Certificate {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.byHost[host]
@@ -113,8 +142,8 @@ func (s *Server) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, erro
 	name, _ := hostOf(hello.ServerName)
 	local := addrPortOf(hello.Conn.LocalAddr()).Addr()
 	for _, host := range []string{name, routing.WildcardOf(name), routing.AnyHost} {
-		if cert := s.certs.of(host); cert != nil && !s.table.hides(host, local, s.settings.Load()) {
-			return cert, nil
+		if pairs := s.certs.of(host); pairs != nil && !s.table.hides(host, local, s.settings.Load()) {
+			return choosePair(hello, pairs), nil
 		}
 	}
 	return nil, nil

@@ -51,7 +51,27 @@ type situation struct {
 	behind      []string
 }
 
+// describe returns the state of the host's certificate. Of several, it takes one that needs attention, or the first to expire.
 func (s situation) describe(now time.Time) *shoalv1.CertificateInfo {
+	pairs := certpem.Pairs(s.certificate)
+	var worst *shoalv1.CertificateInfo
+	for i, pair := range pairs {
+		s.certificate = pair
+		info := s.describePair(now)
+		if i > 0 && info.State == spec.CertificateFailed { // a certificate for another host
+			continue
+		}
+		if leaf, err := certpem.Leaf(pair.Chain); err == nil && len(pairs) > 1 && info.Message != "" {
+			info.Message = "the " + leaf.PublicKeyAlgorithm.String() + " certificate: " + info.Message
+		}
+		if i == 0 || worst.State == spec.CertificateValid && (info.State != spec.CertificateValid || info.NotAfterMs < worst.NotAfterMs) {
+			worst = info
+		}
+	}
+	return worst
+}
+
+func (s situation) describePair(now time.Time) *shoalv1.CertificateInfo {
 	info := &shoalv1.CertificateInfo{State: spec.CertificatePending, Secret: s.host.Secret, Behind: s.behind}
 	if s.name != s.host.Host {
 		info.Wildcard = s.host.Host
