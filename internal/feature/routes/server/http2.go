@@ -33,7 +33,14 @@ func isGRPC(r *http.Request) bool {
 // usesHTTP2 reports whether replicas get the request by HTTP/2. That has no upgrades, and no logins of a connection.
 func (x *exchange) usesHTTP2() bool {
 	scheme := x.route.options.Scheme
-	return isGRPC(x.r) || (scheme == routeopt.H2 || scheme == routeopt.H2C) && !x.private && upgradeOf(x.r) == ""
+	return isGRPC(x.r) || (scheme == routeopt.H2 || scheme == routeopt.H2C) && !x.private && !needsUpgrade(x.r)
+}
+
+// needsUpgrade reports whether a request depends on a switch of protocols. An offer of TLS (RFC 2817) is optional, and
+// some HTTP libraries add it to every GET.
+func needsUpgrade(r *http.Request) bool {
+	to := upgradeOf(r)
+	return to != "" && !strings.HasPrefix(strings.ToUpper(to), "TLS/")
 }
 
 // usesTLS reports whether the route's replicas expect TLS.
