@@ -66,6 +66,8 @@ func (r Route) NeedsLevel() (int, string) {
 	switch {
 	case strings.Contains(r.Options, "rewrite-location") && r.options().RewriteLocation:
 		return levels.Locations, "rewrite-location"
+	case strings.Contains(r.Options, "pass-preflight") && r.options().PassPreflight:
+		return levels.Preflights, "pass-preflight"
 	case strings.Contains(r.Options, "client-ca") && r.options().ClientCAs != nil:
 		return levels.ClientCAs, "client-ca"
 	case strings.Contains(r.Options, "reject-encoded") && r.options().RejectEncoded != nil:

@@ -31,6 +31,9 @@ func TestOlderNodesServeNoRoutesWithNewerGuards(t *testing.T) {
 	if err := c.respecify("shop", routed("a.test:80,reject-encoded=slash,rewrite-location")); !errors.Is(err, ErrLevel) {
 		t.Errorf("rewrite-location beside an older node: %v", err)
 	}
+	if level, option := (spec.Route{Host: "a.test", Options: "pass-preflight,basic-auth=users"}).NeedsLevel(); level != 29 {
+		t.Errorf("pass-preflight needs level %d, for %s", level, option)
+	}
 
 	setLevel(29)
 	c.mustRespecify("shop", routed("a.test:80,rewrite-location"))

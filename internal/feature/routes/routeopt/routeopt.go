@@ -66,6 +66,7 @@ type Options struct {
 	AppRoot        string // gets only the requests for the path itself
 	RedirectStatus int
 	CORS           []string // origins, or "*"
+	PassPreflight  bool     // CORS preflights reach the replicas without a login
 
 	BasicAuth   string // the name of a secret
 	UserHeader  string
@@ -273,6 +274,8 @@ func (o Options) check(path string) error {
 		{o.AppRoot != "" && o.AppRoot == cmp.Or(path, "/"), "app-root leads to the route's own path: name another, like " + path + "/x/"},
 		{o.Redirect != "" && o.RedirectTo != "", "redirect and redirect-to exclude each other: use one of them"},
 		{o.UserHeader != "" && len(o.Logins()) == 0, "user-header needs the option basic-auth or client-ca"},
+		{o.PassPreflight && o.BasicAuth == "" && o.ForwardAuth == "", "pass-preflight needs the option basic-auth or forward-auth"},
+		{o.PassPreflight && len(o.CORS) > 0, "cors answers preflights itself, and pass-preflight leaves them to the replicas: use one of them"},
 		{len(o.AuthHeaders) > 0 && o.ForwardAuth == "", "auth-header needs the option forward-auth"},
 		{(o.HTTPPort != 0 || o.ProxyProtocol) && !o.Passthrough, "http-port and proxy-protocol need the option passthrough"},
 		{o.Passthrough && path != "", "a route with passthrough can't have a path, because TLS hides it"},

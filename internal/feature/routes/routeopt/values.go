@@ -45,6 +45,7 @@ func (o *Options) table(path string) []entry {
 		one("app-root", &o.AppRoot, parseLocation),
 		one("redirect-status", &o.RedirectStatus, parseStatus),
 		many("cors", &o.CORS, parseOrigin),
+		flag("pass-preflight", &o.PassPreflight),
 		one("basic-auth", &o.BasicAuth, matching(namePattern, "use the name of a secret with lines of htpasswd")),
 		one("user-header", &o.UserHeader, parseName),
 		one("forward-auth", &o.ForwardAuth, parseAuthURL),

@@ -56,6 +56,8 @@ func ProxyLevel(r spec.Route) int {
 	switch o := Options(r); {
 	case o.RewriteLocation: // an older proxy can't parse the options, and so loses the guards among them
 		return levels.Locations
+	case o.PassPreflight:
+		return levels.Preflights
 	case o.ClientCAs != nil || o.RejectEncoded != nil:
 		return levels.ClientCAs
 	case r.Options != "":

@@ -23,7 +23,7 @@ const maxResolutions = 4
 // basicAuth reports whether the request has the password of one of the route's users, and answers it otherwise.
 func (x *exchange) basicAuth() bool {
 	o := x.route.options
-	if o.BasicAuth == "" {
+	if o.BasicAuth == "" || x.passesAsPreflight() {
 		return true
 	}
 	users := x.certs.login(x.route.Host, o.BasicAuth).users
@@ -47,7 +47,7 @@ func (x *exchange) basicAuth() bool {
 // response, or an error.
 func (x *exchange) forwardAuth() bool {
 	o := x.route.options
-	if o.ForwardAuth == "" {
+	if o.ForwardAuth == "" || x.passesAsPreflight() {
 		return true
 	}
 	// The replica may resolve the path or not, so the auth service must admit each outcome.

@@ -61,9 +61,7 @@ func (x *exchange) redirectRoot() bool {
 
 // preflight answers a browser's question about CORS, and reports whether the request is one. It has no credentials.
 func (x *exchange) preflight() bool {
-	h := x.r.Header
-	if len(x.route.options.CORS) == 0 || x.r.Method != http.MethodOptions || h["Origin"] == nil ||
-		h["Access-Control-Request-Method"] == nil {
+	if len(x.route.options.CORS) == 0 || !isPreflight(x.r) {
 		return false
 	}
 	x.write(http.StatusOK, "")
