@@ -44,8 +44,10 @@ type Task struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
 	// Netns is a name below spec.NetnsDir, made by Create. Empty: the task is in
-	// the node's own namespace, with the node's resolv.conf and hosts files.
+	// the node's own namespace, with the node's resolv.conf and hosts files, except those in OwnEtc.
 	Netns string `json:"netns"`
+	// OwnEtc lists "resolv.conf" if a task in the node's namespace gets ResolvConf, and "hosts" if it gets Hosts.
+	OwnEtc []string `json:"own_etc,omitempty"`
 	// Join is the namespace of another task, below spec.NetnsDir, in which this one is,
 	// without a Netns of its own. It stays the other's.
 	Join string        `json:"join,omitempty"`

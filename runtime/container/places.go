@@ -39,7 +39,7 @@ func ownPlaces(b runtime.Box) []place {
 		access = "ro"
 	}
 	for _, f := range []string{"resolv.conf", "hosts", "hostname"} {
-		if b.Network() == "" && f != "hostname" {
+		if b.Network() == "" && f != "hostname" && !slices.Contains(b.OwnEtc, f) {
 			add("/etc/"+f, "/etc/"+f, "rbind", "ro")
 			continue
 		}

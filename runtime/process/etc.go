@@ -34,10 +34,10 @@ import (
 // it long; a tmpfs of links, since relative links of the node's lead elsewhere there.
 
 // covered are the files that a task has of its own, by their place in /etc and in
-// the task's directory.
-func covered(netns string) []string {
+// the task's directory. own is [runtime.Task.OwnEtc].
+func covered(netns string, own []string) []string {
 	if netns == "" {
-		return []string{"hostname"} // the others are the node's
+		return append([]string{"hostname"}, own...) // the others are the node's
 	}
 	return []string{"resolv.conf", "hosts", "hostname"}
 }

@@ -91,7 +91,7 @@ func writeEtc(path string, content []byte) error {
 func (r *Runtime) mendFiles(t runtime.Task) error {
 	content := etcFiles(t)
 	var errs []error
-	for _, name := range covered(t.Network()) {
+	for _, name := range covered(t.Network(), t.OwnEtc) {
 		p := filepath.Join(r.taskDir(t.ID), name)
 		st, err := os.Lstat(p)
 		if err == nil && st.Mode().IsRegular() {

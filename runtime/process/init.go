@@ -142,9 +142,9 @@ func setUp(dir string, t record) error {
 	if t.Network() != "" {
 		// Where that can't be had (no overlayfs in the kernel, or /etc is on two of
 		// them already) the agent looks after what is mounted below: keepMounts.
-		_ = ownEtc(dir, covered(t.Network()))
+		_ = ownEtc(dir, covered(t.Network(), t.OwnEtc))
 	}
-	for _, name := range covered(t.Network()) {
+	for _, name := range covered(t.Network(), t.OwnEtc) {
 		if err := bindFile(dir, "/etc/"+name, content[name]); err != nil {
 			return err
 		}

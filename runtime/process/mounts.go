@@ -182,7 +182,13 @@ func (r *Runtime) missing(t inhabitant) (files, dirs []string, err error) {
 		defer unix.Close(fd)
 		return st, unix.Fstat(fd, &st) == nil
 	}
-	for _, name := range covered(t.netns) {
+	var ownEtc []string
+	if t.netns == "" {
+		if rec, err := r.readRecord(t.id); err == nil {
+			ownEtc = rec.OwnEtc
+		}
+	}
+	for _, name := range covered(t.netns, ownEtc) {
 		var own unix.Stat_t
 		if unix.Stat(filepath.Join(r.taskDir(t.id), name), &own) != nil {
 			continue

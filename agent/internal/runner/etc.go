@@ -63,7 +63,19 @@ func hosts(t spec.Task, node netip.Addr) []byte {
 	if node.IsValid() {
 		fmt.Fprintf(&b, "%s\t%s\n", node, spec.HostName)
 	}
-	for _, h := range t.Spec.ExtraHosts {
+	b.WriteString(extraHostLines(t.Spec, node))
+	for _, a := range withoutIPv6(t.Spec, t.Attachments) {
+		for _, ip := range a.Addrs {
+			fmt.Fprintf(&b, "%s\t%s\n", ip, hostname(t))
+		}
+	}
+	return []byte(b.String())
+}
+
+// extraHostLines returns the lines of a hosts file for a task's extra hosts.
+func extraHostLines(t spec.TaskSpec, node netip.Addr) string {
+	var b strings.Builder
+	for _, h := range t.ExtraHosts {
 		name, addr, err := spec.ParseExtraHost(h)
 		if err != nil {
 			continue // validated when the task was made
@@ -76,12 +88,7 @@ func hosts(t spec.Task, node netip.Addr) []byte {
 		}
 		fmt.Fprintf(&b, "%s\t%s\n", addr, name)
 	}
-	for _, a := range withoutIPv6(t.Spec, t.Attachments) {
-		for _, ip := range a.Addrs {
-			fmt.Fprintf(&b, "%s\t%s\n", ip, hostname(t))
-		}
-	}
-	return []byte(b.String())
+	return b.String()
 }
 
 // readdress updates the hosts file of a task that is about to start. On a LAN the managers replace an address that

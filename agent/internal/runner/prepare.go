@@ -102,8 +102,14 @@ func (r *runner) create(ctx context.Context, t *spec.Task, shared *runner) (runt
 	r.mu.Unlock()
 	rt.ResolvConf, rt.Hosts = resolvConf(t.Spec, r.cfg.Search()), hosts(*t, r.cfg.HostAddr)
 	rt.Data = encodeTask(*t, asked)
+	settings := t.Spec
 	if shared != nil {
-		shared.share(&rt)
+		settings = shared.share(&rt)
+	}
+	if rt.Network() == "" {
+		if err := editNodeFiles(&rt, settings, r.cfg.HostAddr, nodeEtc); err != nil {
+			return runtime.Sandbox{}, err
+		}
 	}
 	if t.Spec.Image != "" && r.cfg.Docker != nil && t.Spec.API == "" {
 		rt.Docker = dockerSources(t.Spec.Mounts, r.cfg.DockerSocket, usualDocker)

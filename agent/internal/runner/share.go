@@ -54,12 +54,14 @@ func (r *runner) awaitShared(ctx context.Context, id, what string) (*runner, err
 
 // share gives a task that is about to be made what it shares with r: the network namespace,
 // and by that its addresses and name server, the host name and the files that go with them.
-func (r *runner) share(t *runtime.Task) {
+// It returns r's spec, which has the settings for those files.
+func (r *runner) share(t *runtime.Task) spec.TaskSpec {
 	r.mu.Lock()
 	other, ns := r.task, r.ns
 	r.mu.Unlock()
 	t.Netns, t.Join = "", ns
 	t.Hostname, t.ResolvConf, t.Hosts = hostname(other), resolvConf(other.Spec, r.cfg.Search()), hosts(other, r.cfg.HostAddr)
+	return other.Spec
 }
 
 // sharers are the tasks that share r's network.
