@@ -107,7 +107,7 @@ status is 0 only if all services run as the files say.`,
 		}}
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return withStackWords(c, func() error { return run(cmd, args) })
+		return withStackWords(c, args[0], func() error { return run(cmd, args) })
 	}
 	f := cmd.Flags()
 	f.BoolVar(&compose, "compose", false, composeHelp)

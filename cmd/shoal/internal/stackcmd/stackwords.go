@@ -37,13 +37,13 @@ var flagKeys = map[string]string{
 // a flag after a word of advice, and an option of --publish. A flag elsewhere is probably in a program's command or output.
 var adviceRE = regexp.MustCompile(`(run )?'shoal svc update --([a-z-]+?)(?:-add|-rm)?( empty| wait)? [^']*'` +
 	`|'shoal [^']*'` +
-	`|: --network name=NETWORK,alias=(\S+)` +
+	`|\S+ may be an alias of it: --network name=NETWORK,alias=(\S+)` +
 	`|((?:\b(?:with|give|like|use|add|omit|leave|out|and|or|an|further|larger|network's)|warning:|note:|\bservice \S+:) |\()--([a-z-]+)` +
 	`(?:[= ](stop-first|never|none|on-failure|false|host|ipvlan|\d+)\b)?` +
 	`|publish with mode=host`)
 
-// inStackWords returns a message whose advice names keys of a stack file.
-func inStackWords(text string) string {
+// inStackWords returns a message whose advice names keys of the named stack's file.
+func inStackWords(stack, text string) string {
 	return adviceRE.ReplaceAllStringFunc(text, func(found string) string {
 		m := adviceRE.FindStringSubmatch(found)
 		run, updated, choice, alias, before, flag, value := m[1], flagKeys[m[2]], m[3], m[4], m[5], flagKeys[m[6]], m[7]
@@ -55,7 +55,8 @@ func inStackWords(text string) string {
 		case strings.HasPrefix(found, "publish"):
 			return "give the port 'mode: host'"
 		case alias != "":
-			return ": write 'networks: {default: {aliases: [" + alias + "]}}', or add --compose"
+			alias = strings.TrimPrefix(alias, stack+"_") // the stack's other services use the name in the file
+			return alias + " may be an alias of it: write 'networks: {default: {aliases: [" + alias + "]}}', or add --compose"
 		case flag != "" && value != "":
 			return before + "'" + flag + ": " + value + "'"
 		case flag != "":
@@ -66,28 +67,34 @@ func inStackWords(text string) string {
 }
 
 // stackWriter applies inStackWords to each write, which must be a whole message.
-type stackWriter struct{ io.Writer }
+type stackWriter struct {
+	io.Writer
+	stack string
+}
 
 func (w stackWriter) Write(b []byte) (int, error) {
-	_, err := io.WriteString(w.Writer, inStackWords(string(b)))
+	_, err := io.WriteString(w.Writer, inStackWords(w.stack, string(b)))
 	return len(b), err
 }
 
 // stackError is an error with the text of inStackWords.
-type stackError struct{ error }
+type stackError struct {
+	error
+	stack string
+}
 
-func (e stackError) Error() string { return inStackWords(client.Message(e.error)) }
+func (e stackError) Error() string { return inStackWords(e.stack, client.Message(e.error)) }
 func (e stackError) Unwrap() error { return e.error }
 
 // withStackWords runs a command whose warnings, progress and error are about a stack.
-func withStackWords(c *cli.Env, run func() error) error {
+func withStackWords(c *cli.Env, stack string, run func() error) error {
 	plain := c.Err
-	c.Err = stackWriter{plain}
+	c.Err = stackWriter{plain, stack}
 	defer func() { c.Err = plain }()
 	err := run()
-	if err == nil || (stackError{err}).Error() == client.Message(err) {
+	if err == nil || (stackError{err, stack}).Error() == client.Message(err) {
 		return err
 	}
 	// client.Message shows the outermost error of this type.
-	return connect.NewError(connect.CodeOf(err), stackError{err})
+	return connect.NewError(connect.CodeOf(err), stackError{err, stack})
 }

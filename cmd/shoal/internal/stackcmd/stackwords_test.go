@@ -23,7 +23,7 @@ func TestInStackWords(t *testing.T) {
 		"allow more with " + advice.AllowMore.For("a"):      "allow more with 'deploy.placement.max_replicas_per_node:' in the stack file",
 		"or run " + advice.RemoveConstraint.For("x", "a"):   "or change 'deploy.placement.constraints:' in the stack file",
 		"or start: " + advice.StartEmpty.For("a"):           "or start: 'deploy.x-shoal.on-missing-volume: empty' in the stack file",
-		spec.ValidateServiceName("a.b").Error(): `service name "a.b" has a dot: use letters, digits, '-' and '_'; a.b may be an alias ` +
+		spec.ValidateServiceName("shop_a.b").Error(): `service name "shop_a.b" has a dot: use letters, digits, '-' and '_'; a.b may be an alias ` +
 			"of it: write 'networks: {default: {aliases: [a.b]}}', or add --compose",
 
 		// These flags are the deploy's own, a whole other command's, or a program's.
@@ -34,7 +34,7 @@ func TestInStackWords(t *testing.T) {
 		if want == "" {
 			want = text
 		}
-		if got := inStackWords(text); got != want {
+		if got := inStackWords("shop", text); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
@@ -43,7 +43,7 @@ func TestInStackWords(t *testing.T) {
 func TestStackWordsKeepTheKindOfAnError(t *testing.T) {
 	var out bytes.Buffer
 	c := &cli.Env{Err: &out}
-	err := withStackWords(c, func() error {
+	err := withStackWords(c, "shop", func() error {
 		fmt.Fprintln(c.Err, "warning: give --subnet")
 		return cli.PendingError{Err: connect.NewError(connect.CodeInvalidArgument, errors.New("add one with --network"))}
 	})
