@@ -69,7 +69,7 @@ func ToRun(in container.CreateRequest) (out Run, warnings []string, err error) {
 		h = &container.HostConfig{}
 	}
 	t := spec.TaskSpec{Command: c.Cmd, Env: c.Env, Dir: c.WorkingDir, User: c.User, Hostname: c.Hostname, Labels: c.Labels, StopSignal: c.StopSignal, TTY: c.Tty, Stdin: c.OpenStdin, AutoRemove: h.AutoRemove,
-		DNS: h.DNS, DNSSearch: h.DNSSearch, DNSOptions: h.DNSOptions, Links: h.Links, ExtraHosts: h.ExtraHosts}
+		DNS: h.DNS, DNSSearch: h.DNSSearch, DNSOptions: h.DNSOptions, Links: h.Links, ExtraHosts: spec.SplitExtraHosts(h.ExtraHosts)}
 	t.Container = spec.Container{Image: c.Image, Entrypoint: c.Entrypoint, ReadOnly: h.ReadonlyRootfs, Privileged: h.Privileged, Groups: h.GroupAdd, Sysctls: h.Sysctls, Init: h.Init != nil && *h.Init,
 		CapAdd: without(h.CapAdd, "CAP_"), CapDrop: without(h.CapDrop, "CAP_"), SecurityOpt: h.SecurityOpt, ShmSize: h.ShmSize}
 	if c.Domainname != "" && c.Hostname == "" {

@@ -2,6 +2,7 @@ package serviceflags
 
 import (
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // dnsSettings are about the names that a task has and resolves.
@@ -40,7 +41,7 @@ var dnsSettings = []setting{
 		},
 		put: addHosts,
 		remove: func(d *draft, hosts []string) error {
-			d.Spec.Task.ExtraHosts = client.WithoutHosts(d.Spec.Task.ExtraHosts, hosts)
+			d.Spec.Task.ExtraHosts = client.WithoutHosts(d.Spec.Task.ExtraHosts, spec.SplitExtraHosts(hosts))
 			return nil
 		},
 	},
@@ -48,6 +49,6 @@ var dnsSettings = []setting{
 }
 
 func addHosts(d *draft, hosts []string) error {
-	d.Spec.Task.ExtraHosts = client.With(d.Spec.Task.ExtraHosts, hosts)
+	d.Spec.Task.ExtraHosts = client.With(d.Spec.Task.ExtraHosts, spec.SplitExtraHosts(hosts))
 	return nil
 }
