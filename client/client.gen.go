@@ -309,7 +309,7 @@ func WithKeys(in, items []string) []string {
 	return plain.WithKeys(in, items)
 }
 
-// WithPorts adds published ports, but for those that are there: in the same mode, too.
+// WithPorts adds published ports. Each replaces the port with the same published number, protocol and address.
 func WithPorts(in, add []*shoalv1.Port) []*shoalv1.Port {
 	return plain.WithPorts(in, add)
 }

@@ -156,15 +156,25 @@ func WithoutBlobs(in []*shoalv1.BlobRef, rm []string) []*shoalv1.BlobRef {
 	})
 }
 
-// WithPorts adds published ports, but for those that are there: in the same mode, too.
+// WithPorts adds published ports. Each replaces the port with the same published number, protocol and address.
 func WithPorts(in, add []*shoalv1.Port) []*shoalv1.Port {
 	out := slices.Clone(in)
 	for _, p := range add {
-		if !slices.ContainsFunc(in, func(o *shoalv1.Port) bool { return proto.Equal(o, p) }) {
+		if i := slices.IndexFunc(in, func(o *shoalv1.Port) bool { return samePort(o, p) }); i >= 0 {
+			out[i] = p
+		} else {
 			out = append(out, p)
 		}
 	}
 	return out
+}
+
+// samePort reports whether clients reach two ports in the same place. Ports without a published number must be equal.
+func samePort(a, b *shoalv1.Port) bool {
+	if a.Published == 0 {
+		return proto.Equal(a, b)
+	}
+	return a.Published == b.Published && a.Protocol == b.Protocol && a.Addr == b.Addr && a.Floating == b.Floating
 }
 
 // WithoutPorts are the published ports of a service that rm does not name. See
