@@ -196,11 +196,12 @@ func (r *logReader) close() {
 	}
 }
 
-// Logs implements runtime.Runtime.
+// Logs implements runtime.Runtime. It doesn't ask for the task's status first, because a task has output but no status
+// between Renew and Create.
 func (r *Runtime) Logs(ctx context.Context, id string, o runtime.LogOptions) iter.Seq2[runtime.LogLine, error] {
 	return func(yield func(runtime.LogLine, error) bool) {
-		if _, err := r.Status(ctx, id); err != nil {
-			yield(runtime.LogLine{}, err)
+		if validID(id) != nil || !exists(r.taskDir(id)) {
+			yield(runtime.LogLine{}, fmt.Errorf("%w: %s", runtime.ErrNotFound, id))
 			return
 		}
 		lr, err := openOldest(r.taskDir(id) + "/" + logFile)

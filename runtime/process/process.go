@@ -153,10 +153,14 @@ func (r *Runtime) Create(ctx context.Context, t runtime.Task) (_ runtime.Sandbox
 	if err := errors.Join(durable.MkdirAll(dir), keepOutput(dir)); err != nil {
 		return runtime.Sandbox{}, fmt.Errorf("task %s: %w", t.Name, err)
 	}
+	tidy := os.RemoveAll
+	if exists(filepath.Join(dir, logFile)) { // a restart that fails must leave the output of earlier runs
+		tidy = keepOutput
+	}
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("task %s: %w", t.Name, err)
-			if cerr := r.sweep(t.ID, t.Netns); cerr != nil {
+			if cerr := errors.Join(r.unmake(t.ID, t.Netns), tidy(dir)); cerr != nil {
 				err = fmt.Errorf("%w (and the cleanup failed: %w)", err, cerr)
 			}
 		}
@@ -752,6 +756,11 @@ func (r *Runtime) Remove(ctx context.Context, id string) error {
 
 // sweep removes what a Create that did not finish left.
 func (r *Runtime) sweep(id, netns string) error {
+	return errors.Join(r.unmake(id, netns), os.RemoveAll(r.taskDir(id)))
+}
+
+// unmake removes the parts of an unfinished task that are outside its directory.
+func (r *Runtime) unmake(id, netns string) error {
 	errs := []error{}
 	if _, _, err := r.call(id, request{Op: "shutdown"}, callTimeout); err == nil {
 		r.log.Debug("stopped the shim of an unfinished task", "task", id)
@@ -760,7 +769,7 @@ func (r *Runtime) sweep(id, netns string) error {
 	if netns != "" {
 		errs = append(errs, nl.Remove(netns))
 	}
-	return errors.Join(append(errs, os.RemoveAll(r.taskDir(id)))...)
+	return errors.Join(errs...)
 }
 
 // DNSSockets implements runtime.Runtime.

@@ -222,6 +222,9 @@ func TestRenew(t *testing.T) {
 		if err := f.Renew(f.ctx(), k.ID); err != nil {
 			t.Fatal(err)
 		}
+		if got := strings.Count(f.output(k), "run\n"); got != i+1 {
+			t.Errorf("%d lines while the task waits for run %d", got, i+2)
+		}
 		if i == 1 { // the agent ends before it has made it anew
 			f.restart()
 			if st := f.exited(k); st.ExitCode != 137 || st.Err == "" {
@@ -251,6 +254,26 @@ func TestRenew(t *testing.T) {
 	}
 	if got := strings.Count(f.output(k), "run\n"); got != 3 {
 		t.Errorf("%d lines of three runs: %q", got, f.output(k))
+	}
+}
+
+func TestFailedRestartKeepsOutput(t *testing.T) {
+	f := setup(t)
+	k := f.running("echo", "run")
+	f.exited(k)
+	if err := errors.Join(f.Release(f.ctx(), k.ID), f.Renew(f.ctx(), k.ID)); err != nil {
+		t.Fatal(err)
+	}
+	broken := k
+	broken.Executor = "missing"
+	if _, err := f.Create(f.ctx(), broken); err == nil {
+		t.Fatal("a task with a missing executor was created")
+	}
+	if got := f.output(k); !strings.Contains(got, "run\n") {
+		t.Errorf("output after the failure: %q", got)
+	}
+	if err := f.Remove(f.ctx(), k.ID); err != nil || exists(f.taskDir(k.ID)) {
+		t.Errorf("removal: %v; the directory exists: %v", err, exists(f.taskDir(k.ID)))
 	}
 }
 

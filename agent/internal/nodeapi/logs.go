@@ -30,8 +30,12 @@ func (a *Server) Logs(ctx context.Context, r *shoalv1.LogsRequest, stream rpc.Se
 	o := runtime.LogOptions{Follow: r.Follow, Tail: int(r.Tail), Since: unixNano(r.SinceNs), Until: unixNano(r.UntilNs)}
 	if o.Tail < 0 {
 		// Where a caller that is cut off before the first line goes on.
-		if err := stream.Send(&shoalv1.LogsResponse{Begin: true, AtNs: time.Now().UnixNano()}); err != nil {
+		now := time.Now()
+		if err := stream.Send(&shoalv1.LogsResponse{Begin: true, AtNs: now.UnixNano()}); err != nil {
 			return err
+		}
+		if o.Since.Before(now) { // the next run's output is read without a tail
+			o.Since = now
 		}
 	}
 	for wait := runner.ReadyInterval; ; {
