@@ -71,6 +71,9 @@ func mayMean(ref string, t *spec.Task, hostname string) bool {
 func localTask(record *spec.Task, here runner.Local, runs bool) *shoalv1.LocalTask {
 	t := *cmp.Or(record, &here.Task)
 	p := here.Program
+	if knowsEndBetter(t.Status, here) {
+		p.Finished, p.ExitCode, p.Err = time.UnixMilli(t.Status.At), t.Status.ExitCode, spec.Cause{}
+	}
 	if runs {
 		t.Spec, t.Status, t.Attempt = withChanges(here.Task.Spec, t.Spec), here.Task.Status, here.Task.Attempt
 	} else if t.Status.State.Ended() && !t.Unstarted() {
@@ -89,6 +92,7 @@ func localTask(record *spec.Task, here runner.Local, runs bool) *shoalv1.LocalTa
 	}
 	if t.Status.State == spec.TaskFailed && p.Started.IsZero() {
 		out.Error, out.Cause = t.Status.Message, api.Cause(t.Status.Cause)
+		out.ExitCode = cmp.Or(out.ExitCode, int32(t.Status.ExitCode))
 	}
 	for _, c := range p.Checks {
 		out.Checks = append(out.Checks, &shoalv1.LocalTask_Check{
@@ -96,6 +100,13 @@ func localTask(record *spec.Task, here runner.Local, runs bool) *shoalv1.LocalTa
 		})
 	}
 	return out
+}
+
+// knowsEndBetter reports whether the managers have stored the end of a stopped task, which its node has only inferred.
+// The node keeps no end for a task that was stopped while it waited for a restart.
+func knowsEndBetter(stored spec.TaskStatus, here runner.Local) bool {
+	stopped := stored.State == spec.TaskShutdown && stored.Released && stored.Run == here.Task.Status.Run
+	return stopped && here.Program.Err.Code == cause.NodeRestarted && stored.ExitCode != here.Program.ExitCode
 }
 
 // withChanges returns a runner's spec with what users can change of a task, which the runner may not know yet.
