@@ -175,6 +175,11 @@ func Key(kv string) string {
 	return plain.Key(kv)
 }
 
+// LastFailure returns why a replica failed before or during a rollback that has completed; "" if none did.
+func LastFailure(u *shoalv1.UpdateStatus) string {
+	return plain.LastFailure(u)
+}
+
 // LeavesFiles reports whether a replica on a drained node writes to a directory or volume of the node about which
 // the managers' answer for that drain says nothing.
 func LeavesFiles(t *shoalv1.Task, drain *shoalv1.ListVolumesResponse) bool {
@@ -288,10 +293,21 @@ func Unplaced(t *shoalv1.Task) (why, choices string, ok bool) {
 	return plain.Unplaced(t)
 }
 
+// WaitHint returns the hint for a service with a task that [WaitsForOthers].
+func WaitHint(service string) string {
+	return plain.WaitHint(service)
+}
+
 // WaitsForData splits the message of a replica that waits for its data into the cause, and the user's choices. It
 // returns false for any other message. From feature level 13 on, the task's status has both in its cause.
 func WaitsForData(message string) (why, choices string, ok bool) {
 	return plain.WaitsForData(message)
+}
+
+// WaitsForOthers reports whether a task is pending because of another replica, a volume or an image that is on its way.
+// Another node wouldn't help such a task.
+func WaitsForOthers(t *shoalv1.Task) bool {
+	return plain.WaitsForOthers(t)
 }
 
 // With adds items at the end, each once.

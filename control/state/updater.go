@@ -289,6 +289,8 @@ func (p *planner) turn(sv *servicePlan, state, message string, failed *task) {
 	o := ScheduleOp{Kind: OpUpdate, Service: sv.v.ID, ServiceVersion: sv.v.Version, State: state, Message: message}
 	if failed != nil {
 		o.Cause = failed.why()
+	} else if state == spec.RollbackCompleted {
+		o.Cause = sv.up.st.Cause // the task that caused the rollback may be gone with its slot
 	}
 	p.op(o)
 	sv.up.over = true

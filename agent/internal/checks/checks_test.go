@@ -13,8 +13,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/doctortest"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
@@ -132,6 +134,12 @@ func TestDoctorOnServices(t *testing.T) {
 		"warn noimage has 1 of 3 replicas: image x:1 is not in registry r: check the image with 'shoal image pull'")
 	if n := strings.Count(got, "\n") + 1; n != 3 {
 		t.Errorf("%d lines:\n%s", n, got)
+	}
+	for _, why := range []spec.Cause{cause.New(cause.WaitsForOld), cause.New(cause.WaitsForTurn, cause.Detail, "waits for replica slow.2")} {
+		waits := task("slow", spec.TaskPending, cause.Text(why), 0, 1)
+		waits.Status.Cause = api.Cause(why)
+		got := doctortest.Lines(serviceFindings(&doctor.Cluster{Services: []*shoalv1.Service{svc("slow", 0, 1)}, Tasks: []*shoalv1.Task{waits}}))
+		doctortest.Says(t, why.Code, got, "it starts by itself after that")
 	}
 	doctortest.Says(t, "nothing", doctortest.Lines(serviceFindings(&doctor.Cluster{})), "ok no problems with services")
 }

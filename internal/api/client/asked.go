@@ -100,6 +100,7 @@ func (a *asked) warnings(s *shoalv1.Service) (out []*shoalv1.NodeFault) {
 	case !api.ToUpdateStatus(before).Active():
 	case update.GetState() == spec.RollbackCompleted && before.GetState() == spec.Updating:
 		warn("its update was rolled back")
+	case update.GetState() == spec.RollbackCompleted && proto.Equal(update.GetCause(), before.GetCause()): // no new failure
 	case update.GetCause().GetCode() != "": // failures that the policy tolerates
 		warn("%s", oneLine(update.GetMessage()))
 	}

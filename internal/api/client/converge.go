@@ -376,11 +376,22 @@ func updateOutcome(u *shoalv1.UpdateStatus, manual bool) error {
 	case spec.RollbackPaused:
 		return fmt.Errorf("service rollback paused: %s", strings.TrimPrefix(msg, "rollback paused"+": "))
 	case spec.RollbackCompleted:
+		if why := LastFailure(u); why != "" {
+			msg += "; last failure: " + why
+		}
 		if !manual {
 			return fmt.Errorf("service rolled back: %s", msg)
 		}
 	}
 	return nil
+}
+
+// LastFailure returns why a replica failed before or during a rollback that has completed; "" if none did.
+func LastFailure(u *shoalv1.UpdateStatus) string {
+	if u.GetState() != spec.RollbackCompleted {
+		return ""
+	}
+	return oneLine(cause.Headline(api.ToCause(u.GetCause())))
 }
 
 // wired tells whether a task's node has connected and disconnected it as it was

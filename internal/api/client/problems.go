@@ -158,12 +158,26 @@ func serviceHint(service string, t *shoalv1.Task) string {
 	case causeof.Task(t).Code == cause.NoImage:
 		return imageHint
 	case t.NotBeforeMs > t.GetStatus().GetAtMs(): // it failed, and is restarted after a pause
+	case WaitsForOthers(t):
+		return WaitHint(service)
 	case t.GetStatus().GetState() == spec.TaskPending.String():
 		return fmt.Sprintf("add a node that fits, or change the service with 'shoal svc update'; 'shoal svc ps %s' has the details", service)
 	case t.GetSpec().GetContainer().GetImage() != "" && t.GetStatus().GetExitCode() == 0:
 		return imageHint
 	}
 	return fmt.Sprintf("see the program's output with 'shoal svc logs %s'", service)
+}
+
+// WaitsForOthers reports whether a task is pending because of another replica, a volume or an image that is on its way.
+// Another node wouldn't help such a task.
+func WaitsForOthers(t *shoalv1.Task) bool {
+	waits := []string{cause.WaitsForOld, cause.WaitsForTurn, cause.WaitsForMove, cause.Progress}
+	return t.GetStatus().GetState() == spec.TaskPending.String() && slices.Contains(waits, causeof.Task(t).Code)
+}
+
+// WaitHint returns the hint for a service with a task that [WaitsForOthers].
+func WaitHint(service string) string {
+	return fmt.Sprintf("it starts by itself after that; 'shoal svc ps %s' shows the progress", service)
 }
 
 // restartLimit returns the setting that ends a service's restarts.

@@ -117,6 +117,9 @@ func (d diagnosis) unplaced() *Problem {
 		return nil
 	}
 	why, choices, ok := client.Unplaced(t)
+	if !ok && client.WaitsForOthers(t) {
+		return &Problem{Title: "Service " + d.name + " waits to start a replica", Text: prose.Sentence(why), Hint: client.WaitHint(d.name)}
+	}
 	if !ok {
 		choices = "see what the service needs with 'shoal svc inspect --pretty " + d.name + "'"
 	}
@@ -245,6 +248,9 @@ func (d diagnosis) rolledBack() *Problem {
 		return nil // a rollback by hand keeps the spec that it replaced
 	}
 	p := &Problem{Title: "The update of " + d.name + " failed and was rolled back", Hint: d.seeLogs()}
+	if why := client.LastFailure(u); why != "" {
+		p.Text = prose.Sentence(why)
+	}
 	if t := d.newest(crashed); t != nil {
 		p.Text, p.Ended = d.about(t), t
 	}

@@ -98,6 +98,7 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 			p.line(1, "Completed", output.Ago(u.CompletedAt))
 		}
 		p.line(1, "Message", u.Message)
+		p.line(1, "Last failure", client.LastFailure(s.GetUpdateStatus()))
 	}
 	prettyCanary(p, v.Canary, s.Canary)
 	if len(v.Spec.Constraints)+len(v.Spec.Spread)+v.Spec.MaxPerNode > 0 || v.Spec.AutoRebalance {
