@@ -33,12 +33,19 @@ func (l *logWriter) copy(f *os.File, r io.Reader, stderr bool) {
 	for {
 		line, err := br.ReadSlice('\n')
 		if len(line) > 0 {
-			l.write(stderr, bytes.TrimSuffix(line, []byte("\n")), br.Buffered() == 0)
+			l.write(stderr, bytes.TrimSuffix(line, []byte("\n")), !hasLine(br))
 		}
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
 			return
 		}
 	}
+}
+
+// hasLine reports whether br can return a complete line without waiting for the program. The end of an unfinished
+// line, such as a prompt, may never come.
+func hasLine(br *bufio.Reader) bool {
+	rest, _ := br.Peek(br.Buffered())
+	return bytes.IndexByte(rest, '\n') >= 0
 }
 
 func rotated(path string, i int) string {
