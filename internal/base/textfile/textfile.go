@@ -4,6 +4,7 @@ package textfile
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
@@ -11,8 +12,9 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// Decode returns a file's text without its byte order mark. The file is UTF-8, or UTF-16 with
-// a byte order mark. Other encodings are refused, as in Docker, because they would be misread.
+// Decode returns a file's text without byte order marks at the start of lines, which files joined with cat have.
+// The file is UTF-8, or UTF-16 with a byte order mark. Other encodings are refused, as in Docker, because they would
+// be misread.
 func Decode(name string, b []byte) (string, error) {
 	text, _, err := transform.Bytes(utf.BOMOverride(encoding.Nop.NewDecoder()), b)
 	if err != nil {
@@ -31,5 +33,11 @@ func Decode(name string, b []byte) (string, error) {
 		}
 		return "", fmt.Errorf("%s: line %d is not UTF-8 text: save the file as UTF-8", name, line)
 	}
-	return string(text), nil
+	if !bytes.ContainsRune(text, '\ufeff') {
+		return string(text), nil
+	}
+	return leadingMarks.ReplaceAllString(string(text), "$1"), nil
 }
+
+// leadingMarks matches byte order marks at the start of a line.
+var leadingMarks = regexp.MustCompile(`(^|[\r\n])\x{FEFF}+`)
