@@ -3,6 +3,7 @@ package nft
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -13,13 +14,50 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
-// diverted reports a routing rule that takes the packets for tasks away from their egress link, as those of VPNs do. The
-// routes to virtual IPs are in the same table, so one link stands for all.
+// diverted reports routing rules that take the packets for tasks or virtual IPs away from their egress link, as those of
+// VPNs do. A rule's table may cover only one subnet, so each address is looked up. A rule is reported once.
 func diverted() ([]string, error) {
+	ways, err := egressWays()
+	if err != nil {
+		return nil, err
+	}
+	var out, advised []string
+	for _, w := range ways {
+		routes, err := netlink.RouteGet(w.to.AsSlice())
+		if err != nil || len(routes) == 0 {
+			continue // the planes report a missing route
+		}
+		rule, err := nl.Diverted(w.to, routes[0], w.dev)
+		if err != nil {
+			return nil, err
+		}
+		if rule == nil || slices.Contains(advised, rule.Advice()) {
+			continue
+		}
+		effect := "this node's tasks, so its published ports don't work, and tasks don't reach the outside"
+		if w.vip {
+			effect = fmt.Sprintf("the virtual IP %s, so its published ports don't work on this node", w.to)
+		}
+		advised = append(advised, rule.Advice())
+		out = append(out, fmt.Sprintf("%s takes the packets for %s", rule, effect)+ingress.BeforeAdvice+rule.Advice())
+	}
+	return out, nil
+}
+
+// egressWay is an address that the host must send to an egress link.
+type egressWay struct {
+	to  netip.Addr
+	dev int
+	vip bool // or else the link's other end
+}
+
+// egressWays lists the other ends of the egress links, and then the virtual IPs that the host has routes to.
+func egressWays() ([]egressWay, error) {
 	links, err := nl.Dump(netlink.LinkList)
 	if err != nil {
 		return nil, fmt.Errorf("list devices: %w", err)
 	}
+	var out []egressWay
 	for _, l := range links {
 		if a := l.Attrs(); !strings.HasPrefix(a.Name, ingress.DevPrefix) || a.Flags&net.FlagUp == 0 {
 			continue
@@ -30,18 +68,13 @@ func diverted() ([]string, error) {
 		}
 		other := slices.Clone(addrs[0].IP.To4())
 		other[3] ^= 1 // of a /31
-		routes, err := netlink.RouteGet(other)
-		if err != nil || len(routes) == 0 || routes[0].Table == unix.RT_TABLE_MAIN || routes[0].LinkIndex == l.Attrs().Index {
-			return nil, nil //nolint:nilerr // the plane overlay reports a missing route
-		}
-		rules, err := netlink.RuleListFiltered(unix.AF_INET, &netlink.Rule{Table: routes[0].Table}, netlink.RT_FILTER_TABLE)
-		if err != nil || len(rules) == 0 {
-			return nil, err
-		}
-		return []string{fmt.Sprintf("the routing rule \"%d: lookup %d\" takes the packets for this node's tasks, so its published ports "+
-			"don't work, and tasks don't reach the outside", rules[0].Priority, routes[0].Table) + ingress.BeforeAdvice +
-			fmt.Sprintf("let routes to single addresses come first with 'ip rule add pref %d lookup main suppress_prefixlength 30', "+
-				"and run that whenever the VPN starts", max(rules[0].Priority-1, 1))}, nil
+		out = append(out, egressWay{to: addrOf(other), dev: l.Attrs().Index})
 	}
-	return nil, nil
+	routes, err := vipRoutes(true)
+	for _, r := range routes {
+		if r.Type == unix.RTN_UNICAST {
+			out = append(out, egressWay{to: r.Dst.Addr(), dev: r.Dev, vip: true})
+		}
+	}
+	return out, err
 }

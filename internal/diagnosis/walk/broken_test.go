@@ -43,6 +43,9 @@ func TestBroken(t *testing.T) {
 		{"one direction only", "iptables-nft -P FORWARD DROP; iptables-nft -A FORWARD -i in0 -j ACCEPT",
 			"firewall drops the answers from TCP 80 (table ip filter, chain FORWARD)", "-A FORWARD -s 10.9.0.2 -d 10.8.0.2 -p tcp --sport 80 -j ACCEPT"},
 		{"answers at the ingress", wall("netdev", "ingress device out0", "tcp sport 80 drop"), "firewall drops the answers from TCP 80", ""},
+		{"a VPN's rule", "ip link add sho1 type veth peer name vpn0; ip link set sho1 up; ip link set vpn0 up; ip route add 10.9.0.2 dev sho1; " +
+			"ip route add 10.9.0.0/16 dev vpn0 table 52; ip rule add pref 5270 lookup 52",
+			`the routing rule "5270: lookup 52" sends the packets for 10.9.0.2 to vpn0`, "ip rule add pref 5269 lookup main"},
 		{"a routing rule for answers", "ip rule add from 10.9.0.0/24 iif out0 prohibit", "host has no route for the answers from 10.9.0.2 to 10.8.0.2", "ip rule"},
 		{"answers by their state", "iptables-nft -P FORWARD DROP; iptables-nft -A FORWARD -i in0 -j ACCEPT; iptables-nft -A FORWARD -m state --state ESTABLISHED -j ACCEPT", "", ""},
 		{"answers by their status", wall("ip", "forward", "iif in0 accept; ct status seen-reply accept; drop"), "", ""},

@@ -562,6 +562,9 @@ func (w *walk) route(dev string) *route {
 		text += ", gateway " + out.via.String()
 	}
 	w.step("routing", text, "")
+	if w.diverted(dst, r, out.dev) {
+		return nil
+	}
 	return out
 }
 
