@@ -57,7 +57,7 @@ type Network struct {
 	Driver   string            `json:"driver"`
 	Labels   map[string]string `json:"labels,omitempty"`
 	Subnets  []netip.Prefix    `json:"subnets"`             // one per family or more, masked
-	Gateways []netip.Addr      `json:"gateways"`            // Gateways[i] lies in Subnets[i]
+	Gateways []netip.Addr      `json:"gateways"`            // Gateways[i] is that of Subnets[i], and lies in it except on a LAN
 	IPRanges []netip.Prefix    `json:"ip_ranges,omitempty"` // where given, addresses are allocated only from these
 	VNI      uint32            `json:"vni"`                 // 24 bits, RFC 7348
 	MTU      int               `json:"mtu,omitempty"`       // bytes; 0: underlay − overhead
@@ -137,8 +137,8 @@ func (n Network) Validate() error {
 		if err := ValidateSubnet(s); err != nil {
 			return fmt.Errorf("network %s: %w", n.Name, err)
 		}
-		if !s.Contains(n.Gateways[i]) {
-			return fmt.Errorf("network %s: gateway %s is not in subnet %s", n.Name, n.Gateways[i], s)
+		if err := ValidateGateway(n.Gateways[i], s, n.Subnets, n.OnLAN()); err != nil {
+			return fmt.Errorf("network %s: %w", n.Name, err)
 		}
 		for _, t := range n.Subnets[:i] {
 			if s.Overlaps(t) {

@@ -113,11 +113,11 @@ func (s *State) netLevel(nets []spec.NetworkAttachment) (level int) {
 		switch n := s.networks[a.Network]; {
 		case n == nil:
 		case n.SLAAC():
-			level = max(level, levels.Surroundings)
+			level = max(level, levels.Surroundings, n.LANLevel())
 		case n.Converted:
 			level = max(level, spec.LevelConversion)
 		case n.OnLAN():
-			level = max(level, spec.LevelLAN)
+			level = max(level, n.LANLevel())
 		case n.MulticastRate() > 0:
 			level = max(level, spec.LevelMulticast)
 		case n.Policy == spec.PolicyDeny:

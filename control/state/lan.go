@@ -162,6 +162,14 @@ func askRouter(n *spec.Network, ipv6 bool, rules int) error {
 	return nil
 }
 
+// checkGatewayLevel refuses a gateway outside its subnet below the level that allows it.
+func checkGatewayLevel(n spec.Network, rules int) error {
+	if rules < levels.FarGateways && len(n.FarGateways()) > 0 {
+		return failf(ErrLevel, "network %s: a gateway outside its subnet needs all managers at feature level %d", n.Name, levels.FarGateways)
+	}
+	return nil
+}
+
 // checkTask refuses a single task on a node that can't put it on its LANs.
 func (l lans) checkTask(name string, n *node, owner spec.Owner, nets []spec.NetworkAttachment) error {
 	for _, a := range nets {
@@ -177,9 +185,9 @@ func (l lans) checkTask(name string, n *node, owner spec.Owner, nets []spec.Netw
 		case a.MAC != "" && w.Driver == spec.DriverIPVLAN:
 			return failf(ErrInvalid, "task %s: on network %s all tasks have their node's MAC address: omit it, or use the driver %s",
 				name, w.Name, spec.DriverMacvlan)
-		case n.Level < spec.LevelLAN:
+		case n.Level < w.LANLevel():
 			return failf(ErrLevel, "task %s: network %s needs feature level %d on node %s: upgrade Shoal there",
-				name, w.Name, spec.LevelLAN, n.Name)
+				name, w.Name, w.LANLevel(), n.Name)
 		case !has && (n.devices != nil || w.ParentNames(n.ID) == nil): // a node that is just joining has reported none
 			return failf(ErrInvalid, "task %s: node %s lacks %s, which network %s needs: add that, or use another node",
 				name, n.Name, w.ParentText(n.ID), w.Name)

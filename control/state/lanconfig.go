@@ -88,8 +88,8 @@ func checkedConfig(c spec.NetworkConfig) (spec.NetworkConfig, error) {
 		}
 		if !gateways[i].IsValid() {
 			gateways[i] = sub.Addr().Next()
-		} else if !sub.Contains(gateways[i]) {
-			return c, fmt.Errorf("gateway %s is not in subnet %s", gateways[i], sub)
+		} else if err := spec.ValidateGateway(gateways[i], sub, c.Subnets, true); err != nil {
+			return c, err
 		}
 	}
 	c.Gateways = gateways

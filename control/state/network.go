@@ -76,7 +76,7 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	if err := spec.ValidateName("network", n.Name); err != nil {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
-	if err := askRouter(&n, c.IPv6, s.rules); err != nil {
+	if err := cmp.Or(askRouter(&n, c.IPv6, s.rules), checkGatewayLevel(n, s.rules)); err != nil {
 		return Result{Err: err}
 	}
 	if n.ConfigOnly() {

@@ -46,6 +46,7 @@ func FromRequest(r *shoalv1.CreateNetworkRequest, id string) (spec.Network, erro
 	if n.Gateways, err = api.Addrs("gateway", r.Gateways); err != nil {
 		return n, leader.Invalid(err)
 	}
+	n.Gateways = spec.PairGateways(n.Subnets, n.Gateways)
 	if n.IPRanges, err = api.Prefixes("ip range", r.IpRanges); err != nil {
 		return n, leader.Invalid(err)
 	}
@@ -95,6 +96,12 @@ func (s *Networks) Create(ctx context.Context, header http.Header, c *state.Crea
 	}
 	out := api.Network(*res.Network)
 	s.h.Read(func(st *state.State) { out.Warnings = st.Surroundings().OfNetwork(*res.Network) })
+	for _, g := range n.FarGateways() {
+		if !g.IsLinkLocalUnicast() { // any other may be a typing error
+			out.Warnings = append(out.Warnings, "gateway "+g.String()+" is outside the subnet of network "+n.Name+
+				": tasks reach other networks only if that router is on their LAN")
+		}
+	}
 	return out, nil
 }
 

@@ -72,6 +72,7 @@ const (
 	ServicesFirst   = 28 // a service can have the name of a worker's container, which DNS then hides
 	Locations       = 29 // the option rewrite-location of routes
 	Preflights      = 29 // the option pass-preflight of routes
+	FarGateways     = 29 // the gateway of a network on the LAN may lie outside its subnet
 )
 
 // Brings says, by level, what users get. docs/design/levels.md has the commit of each.
@@ -117,5 +118,5 @@ var Brings = []string{
 	27: "replicas go only to nodes for which their image has a variant; ACME profiles",
 	28: "jobs with a schedule; rollbacks of whole stacks; bridges show only the gateways that were asked for; " +
 		"containers that share PID or IPC namespaces, or take a port from a range; services go before workers' containers",
-	29: "routes that rewrite the redirects of replicas, or pass CORS preflights without a login",
+	29: "routes that rewrite the redirects of replicas, or pass CORS preflights without a login; gateways outside a LAN's subnet",
 }

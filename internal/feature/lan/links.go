@@ -158,6 +158,9 @@ func (p Port) link(on parent, g *gate, h Host) Link {
 			}
 		}
 		if i := slices.Index(n.Subnets, subnet); i >= 0 && !n.Internal {
+			if gw := n.Gateways[i]; !subnet.Contains(gw) { // the kernel accepts only a gateway that has a route
+				l.Routes = append(l.Routes, Route{Dst: single(gw), Src: a, Metric: metric})
+			}
 			l.Routes = append(l.Routes, Route{Dst: netip.PrefixFrom(all, 0), Via: n.Gateways[i], Src: a, Metric: metric})
 		}
 	}
