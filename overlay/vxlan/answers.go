@@ -52,13 +52,17 @@ func answersRules(o overlay.Redirect) nft.Ruleset {
 }
 
 func setSource(a netip.Addr) nft.Rule {
+	return nft.Of(&expr.Immediate{Register: 1, Data: a.AsSlice()}, storeSource(a.Is6()))
+}
+
+// storeSource makes the address in register 1 the packet's source, and corrects the checksums.
+func storeSource(v6 bool) expr.Any {
 	const source4, checksum4, source6 = 12, 10, 8 // offsets in the IP headers
-	load := &expr.Immediate{Register: 1, Data: a.AsSlice()}
-	if a.Is6() {
-		return nft.Of(load, nft.StoreAddr6{Reg: 1, Offset: source6})
+	if v6 {
+		return nft.StoreAddr6{Reg: 1, Offset: source6}
 	}
-	return nft.Of(load, &expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseNetworkHeader,
-		Offset: source4, Len: 4, CsumType: expr.CsumTypeInet, CsumOffset: checksum4, CsumFlags: unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR})
+	return &expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseNetworkHeader,
+		Offset: source4, Len: 4, CsumType: expr.CsumTypeInet, CsumOffset: checksum4, CsumFlags: unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR}
 }
 
 // corrects reports whether a task has the table.

@@ -57,6 +57,7 @@ func hostRules(name string, routed *[]string) nft.Ruleset {
 		forward = append(forward, r(ifIn(expr.MetaKeyIIFNAME, setRouted), ifIn(expr.MetaKeyOIFNAME, setRouted), nft.Because(whyNoRouter, nft.Drop)))
 	}
 	rs.Chains = []nft.Chain{nft.At(reserved.HostWay, forward...), nft.At(reserved.HostMasq, hostMasq(spec.EgressPrefixes...)...)}
+	correctAnswers(&rs, reserved.HostAsked, reserved.HostAnswered, spec.EgressPrefixes...)
 	return rs
 }
 

@@ -155,6 +155,7 @@ var (
 var Hooks = []Hook{Source, Entry, Inside, Self, Gateway, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Asked, Answered, Policy,
 	Balance, Refuse, Hairpin, TakeOver, Choose, Chosen, IPVSErrors, FromIPVS, Show, Shown, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, SourcePorts, SourcePortsOut,
 	ProxySource, ProxySlots, Copy, Outer, OuterOrders, KeepNAT,
+	HostAsked, HostAnswered, HostAsked6, HostAnswered6,
 	ToBackend, NoBackend, BackendInside, BackendHere,
 	MeshIn, MeshSource, MeshOut, MeshThrough, ToKernel, FromKernel,
 	Witness, Floating, Answers, Prompts, AliasIn, AliasLeak, EgressGuard, EgressSource}
