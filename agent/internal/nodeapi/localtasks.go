@@ -49,6 +49,7 @@ func (a *Server) LocalTasks(ctx context.Context, req *shoalv1.LocalTasksRequest)
 		t := localTask(record, here, runs)
 		if s := services.Get(t.GetTask().GetService()); s != nil {
 			t.LogOptions = s.Spec.DetailOptions()
+			t.Task.Ports = append(t.Task.Ports, api.Ports(hostPorts(s))...)
 		}
 		if sizer != nil && req.GetSize() {
 			t.Size, _ = sizer.Size(ctx, id) // it may have no files
@@ -60,6 +61,11 @@ func (a *Server) LocalTasks(ctx context.Context, req *shoalv1.LocalTasksRequest)
 		return cmp.Or(cmp.Compare(b.GetCreatedMs(), a.GetCreatedMs()), cmp.Compare(a.GetId(), b.GetId()))
 	})
 	return resp, nil
+}
+
+// hostPorts returns the ports of a service that lead straight to each replica.
+func hostPorts(s *spec.Service) []spec.Port {
+	return slices.DeleteFunc(slices.Clone(s.Ports), func(p spec.Port) bool { return p.Mode != spec.PortHost })
 }
 
 func mayMean(ref string, t *spec.Task, hostname string) bool {
