@@ -46,16 +46,32 @@ func (r *runner) watchHealth(ctx context.Context, replica bool, h spec.HealthChe
 			if fails++; fails >= h.Retries {
 				r.unhealthy(replica, err)
 			}
-		case time.Since(begun) >= h.Patience():
+		case time.Since(begun) >= firstSuccessWithin(h):
 			r.unhealthy(replica, err)
 		default:
 			r.judge(func(f *fitness) { f.ill = checkCause(cause.NotHealthyYet, err) })
-			wait = h.StartInterval
+			wait = startWait(h, time.Since(begun))
 		}
 		if !sleep.For(ctx, wait) {
 			return
 		}
 	}
+}
+
+// startWait returns the time until the next check of a program of this age that has never been healthy. A start
+// interval that is longer than the interval ends with the start period.
+func startWait(h spec.HealthCheck, age time.Duration) time.Duration {
+	return min(h.StartInterval, max(h.StartPeriod-age, h.Interval))
+}
+
+// firstSuccessWithin returns how long a program may take to become healthy. The time is rounded up to whole start
+// intervals if these are the longer ones, because users who set them expect no verdict in between.
+func firstSuccessWithin(h spec.HealthCheck) time.Duration {
+	limit := h.Patience()
+	if h.StartInterval <= h.Interval || limit%h.StartInterval == 0 {
+		return limit
+	}
+	return max(limit, limit.Truncate(h.StartInterval)+h.StartInterval) // the sum can overflow
 }
 
 var errPaused = errors.New("it is paused")
