@@ -81,6 +81,7 @@ the node when the command returns. It then names them.`,
 					return cli.PendingError{Err: err}
 				}
 				awaitClients(cmd.Context(), c, resp.GetNode())
+				warnOfUnplaced(cmd.Context(), c, d)
 				noteRemaining(cmd.Context(), c, resp.GetNode())
 			}
 			converge.WarnOfDoors(cmd.Context(), c)
