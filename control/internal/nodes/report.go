@@ -141,9 +141,11 @@ func Bound(r *shoalv1.ReportRequest) {
 
 // OwnTasks takes what is not of the node's own tasks out of what it says. The state would
 // drop it; the log would keep it. The same goes for what every node repeats to a new leader.
+// It also applies keepRestarts.
 func (s *Nodes) OwnTasks(c *state.ReportTasks) {
 	s.h.Read(func(st *state.State) {
 		maps.DeleteFunc(c.Tasks, func(id string, status spec.TaskStatus) bool { return !st.RunsOn(id, c.Node) || st.Knows(id, status) })
+		keepRestarts(st, c)
 	})
 }
 
