@@ -19,6 +19,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/typed"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/stack"
 )
 
@@ -103,7 +104,12 @@ status is 0 only if all services run as the files say.`,
 			if dry {
 				return showPlan(c, plan.Changes)
 			}
-			return deploy(cmd.Context(), c, plan, stack.DeployOptions{Detach: detach, Timeout: timeout}, quiet)
+			err = deploy(cmd.Context(), c, plan, stack.DeployOptions{Detach: detach, Timeout: timeout}, quiet)
+			if errors.As(err, new(cli.PendingError)) && mixesVersions(plan.Changes) {
+				fmt.Fprintf(c.Err, "note: the stack may now mix old and new versions: to undo the whole deploy, run %s\n",
+					advice.RollStackBack.For(args[0]))
+			}
+			return err
 		}}
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -123,6 +129,17 @@ status is 0 only if all services run as the files say.`,
 	c.OutputFlag(cmd, "json")
 	_ = cmd.RegisterFlagCompletionFunc("resolve-image", cobra.FixedCompletions([]string{stack.ResolveAlways, stack.ResolveChanged, stack.ResolveNever}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
+}
+
+// mixesVersions reports whether a deploy that fails half-way can leave some services updated, and others not.
+func mixesVersions(changes []stack.Change) bool {
+	updated := 0
+	for _, ch := range changes {
+		if ch.Kind == "service" && ch.Action == stack.Update {
+			updated++
+		}
+	}
+	return updated > 1
 }
 
 // showPlan prints a line for each object, and further ones for what an update changes.
