@@ -15,8 +15,8 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// placementWait bounds the wait for the managers to choose nodes for a drained node's replicas. A stop-first
-// replica's successor gets its node only after that replica has ended.
+// placementWait bounds the wait for the managers' first pass after a drain, which is usually over by then. The drain
+// doesn't wait for a stop-first replica to end, although its successor gets a node only after that.
 const placementWait = 3 * time.Second
 
 // warnOfUnplaced names the replicas of a drained node that no other node can take, because their services now lack
@@ -80,7 +80,7 @@ func (d *drain) unplaced(now *shoalv1.WatchResponse) (warnings []string, undecid
 		for _, s := range slots {
 			switch t := newest[s]; {
 			case s.service != v.GetId() || t == nil:
-			case t.GetNode() == d.node.GetId(), t.GetNode() == "" && causeof.Task(t).Code == cause.WaitsForOld:
+			case t.GetNode() == d.node.GetId():
 				undecided = true
 			case t.GetNode() == "" && causeof.Task(t).Code == cause.NoNode:
 				names, why = append(names, fmt.Sprintf("%s.%d", name, s.number)), t.GetStatus().GetMessage()
