@@ -669,7 +669,8 @@ func (c *Client) RunningTask(ctx context.Context, ref string) (*shoalv1.Task, er
 }
 
 // ServiceLogs passes the output of all of a service's tasks on. With Follow it takes
-// up the tasks that come, and ends when the service is removed, which it says.
+// up the tasks that come, and ends when the service is removed, which it says. The stored
+// lines come in order of time, unless they are very many or their node is slow.
 func (c *Client) ServiceLogs(ctx context.Context, id, name string, o LogOptions, s LogSink) error {
 	return c.plain().ServiceLogs(ctx, id, name, o, s)
 }
