@@ -9,10 +9,10 @@ import (
 
 // Authorities returns the certificates of a PEM file that clients' certificates are checked against.
 func Authorities(data []byte) (all []*x509.Certificate, _ error) {
-	c, damaged := split(data)
+	c, err := split(data)
 	switch {
-	case damaged > 0:
-		return nil, errors.New("one of its PEM blocks is damaged or cut off: copy the certificates again")
+	case err != nil:
+		return nil, err
 	case len(c.Key) > 0:
 		return nil, errors.New("it has a private key, which all of the proxy's nodes would get: give only the CAs' certificates")
 	case len(c.Chain) == 0:

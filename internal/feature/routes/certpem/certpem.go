@@ -34,8 +34,8 @@ func Split(data []byte) spec.Certificate {
 	return c
 }
 
-// split also returns how many blocks can't be read.
-func split(data []byte) (c spec.Certificate, damaged int) {
+// split also returns an error if a block can't be read.
+func split(data []byte) (c spec.Certificate, _ error) {
 	if text, err := textfile.Decode("", data); err == nil {
 		data = []byte(text)
 	}
@@ -43,7 +43,7 @@ func split(data []byte) (c spec.Certificate, damaged int) {
 	// Files that were joined with cat may have a BOM in the middle, or lack the line end between them.
 	data = bytes.ReplaceAll(data, []byte("\ufeff"), nil)
 	data = bytes.ReplaceAll(data, []byte("-----BEGIN "), []byte("\n-----BEGIN "))
-	damaged = max(bytes.Count(data, []byte("-----BEGIN ")), bytes.Count(data, []byte("-----END ")))
+	damaged := max(bytes.Count(data, []byte(begin)), bytes.Count(data, []byte(end)))
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		switch damaged--; {
 		case block.Type == "CERTIFICATE":
@@ -52,20 +52,23 @@ func split(data []byte) (c spec.Certificate, damaged int) {
 			c.Key = append(c.Key, pem.EncodeToMemory(block)...)
 		}
 	}
-	return c, damaged
+	if damaged > 0 {
+		return c, damage(data)
+	}
+	return c, nil
 }
 
 // CheckFile is Check for a whole PEM file, which must also have no damaged block or chain.
 func CheckFile(data []byte, hosts []string, now time.Time) error {
-	c, damaged := split(data)
-	if damaged > 0 {
-		return errors.New("one of its PEM blocks is damaged or cut off: join the certificates and the key again")
+	c, err := split(data)
+	if err != nil {
+		return err
 	}
 	c.Hosts = hosts
 	if err := Check(c, now); err != nil {
 		return err
 	}
-	_, _, err := follow(c.Chain, now)
+	_, _, err = follow(c.Chain, now)
 	return err
 }
 
