@@ -69,6 +69,9 @@ func (x *exchange) trust(more []netip.Prefix) {
 	h := x.r.Header
 	for _, text := range slices.Backward(strings.Split(strings.Join(h["X-Forwarded-For"], ","), ",")) {
 		text = strings.TrimSpace(text)
+		if strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") { // IPv6 without a port
+			text = text[1 : len(text)-1]
+		}
 		a, err := netip.ParseAddr(text)
 		if withPort, notThat := netip.ParseAddrPort(text); notThat == nil {
 			a, err = withPort.Addr(), nil
