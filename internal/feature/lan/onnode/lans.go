@@ -44,6 +44,7 @@ type Watcher struct {
 
 type device struct {
 	spec.Device
+	mtu  int
 	seen time.Time
 }
 
@@ -78,7 +79,7 @@ func (w *Watcher) look(now time.Time) (changed bool) {
 	for _, d := range h.Devices {
 		i := slices.IndexFunc(w.devices, func(was device) bool { return was.Name == d.Name })
 		if d.Carrier {
-			next = append(next, device{d.Spec(), now})
+			next = append(next, device{d.Spec(), d.MTU, now})
 		} else if i >= 0 && now.Sub(w.devices[i].seen) <= keepLost {
 			next = append(next, w.devices[i])
 		}
@@ -163,10 +164,22 @@ func (w *Watcher) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 		devices = append(devices, d.Device)
 	}
 	for _, network := range networks {
-		text := fmt.Sprintf("this node gets no tasks of network %s: it lacks %s", network.Name, network.ParentText(n.Self.NodeID))
+		finding := doctor.OK(fmt.Sprintf("this node gets no tasks of network %s: it lacks %s", network.Name, network.ParentText(n.Self.NodeID)))
 		if parent, ok := network.Parent(n.Self.NodeID, devices); ok {
-			text = fmt.Sprintf("network %s is on device %s", network.Name, parent)
+			finding = w.onParent(network, parent)
 		}
-		r.Add("parents", doctor.OK(text))
+		r.Add("parents", finding)
 	}
+}
+
+// onParent names a network's parent, and warns if the kernel would reject the network's MTU there. The caller holds w.mu.
+func (w *Watcher) onParent(network spec.Network, parent string) doctor.Finding {
+	trunk, _, _ := spec.SplitVLAN(parent)
+	for _, d := range w.devices {
+		if (d.Name == parent || d.Name == trunk) && d.mtu < network.MTU {
+			return doctor.Warn(fmt.Sprintf("tasks of network %s can't start on this node: the network's MTU is %d, but device %s has only %d",
+				network.Name, network.MTU, d.Name, d.mtu), "raise the device's MTU, or create the network again without an MTU")
+		}
+	}
+	return doctor.OK(fmt.Sprintf("network %s is on device %s", network.Name, parent))
 }
