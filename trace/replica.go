@@ -40,8 +40,17 @@ func (c Cluster) explain(p *Path, node string, req *shoalv1.TraceRequest, resp *
 			return
 		}
 	}
-	// Ports of the modes host and local have a load balancer of their own, at the network's egress link.
-	if last.At == reserved.Input && resp.End == Refused && p.Cause.Code != cause.HostFirewall && c.toNode(req) {
+	if last.At != reserved.Input || !c.toNode(req) {
+		return
+	}
+	closed := resp.End == Refused && p.Cause.Code != cause.HostFirewall
+	if text := c.elsewhere(node, req); text != "" {
+		p.Verdict += "; " + text
+		if closed {
+			p.Hint = "connect as the port is published, or publish it for this node, address and protocol too"
+		}
+	} else if closed {
+		// Ports of the modes host and local have a load balancer of their own, at the network's egress link.
 		c.unpublished(p, node, req)
 	}
 }

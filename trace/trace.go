@@ -351,6 +351,10 @@ func (c Cluster) from(ctx context.Context, res Result, src end, name string, por
 		src.task = owner // it sends from that task's namespace
 	}
 	dst, ok := c.find(name)
+	if !ok && name == "localhost" && c.floating(name) == nil { // /etc/hosts has it, and no name server is asked
+		name = "127.0.0.1"
+		dst, ok = c.find(name)
+	}
 	// The names of services, tasks and nodes come first.
 	if a := c.floating(name); a != nil && dst.svc == nil && dst.task == nil && dst.node == nil {
 		if dst, ok = c.atFloating(a, name, src), true; dst.node == nil {
@@ -400,6 +404,9 @@ func (c Cluster) from(ctx context.Context, res Result, src end, name string, por
 		// From outside: the packet comes to the node that has the address.
 		if dst.node == nil {
 			dst.node = c.nodeWith(ctx, dst.addr)
+		}
+		if dst.node == nil && src.addr.IsLoopback() {
+			return res.no("name a node or a task as the source", "the source is ambiguous: every node and task has the address %s", src.label), nil
 		}
 		if dst.node == nil {
 			return res.no("trace to NODE:PORT, with a port that is published (see 'shoal svc ls')", "%s is outside of the cluster, from where only published ports are reachable, at the nodes' addresses", src.label), nil
