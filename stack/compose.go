@@ -62,6 +62,7 @@ type project struct {
 	services map[string]map[string]any
 	sources  reader.Sources
 	warnings []string
+	clashes  map[link]linkClash
 }
 
 // rewriteProject turns the model of a Compose project into that of a stack with the same meaning.
@@ -74,8 +75,13 @@ func rewriteProject(model map[string]any, sources reader.Sources, deployed func(
 	}
 	var errs []error
 	// All services get their networks first, because a link adds an alias to another service.
-	for _, step := range []func(name string, s map[string]any) error{p.networkMode, p.names, p.limits, p.pullPolicy} {
-		for _, name := range slices.Sorted(maps.Keys(p.services)) {
+	names := slices.Sorted(maps.Keys(p.services))
+	for _, name := range names {
+		errs = append(errs, p.networkMode(name, p.services[name]))
+	}
+	p.clashes = p.linkClashes()
+	for _, step := range []func(name string, s map[string]any) error{p.names, p.limits, p.pullPolicy} {
+		for _, name := range names {
 			errs = append(errs, step(name, p.services[name]))
 		}
 	}

@@ -2,7 +2,6 @@ package stack
 
 import (
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 
@@ -50,23 +49,32 @@ func (p *project) networkMode(name string, s map[string]any) error {
 }
 
 // names turns container_name and links into aliases, and gives links their effect on the order of services.
+// A link stays if its alias also means another service.
 func (p *project) names(name string, s map[string]any) error {
 	if alias, _ := s["container_name"].(string); alias != "" {
 		p.addAlias(name, alias)
 	}
+	var private []any
 	for _, item := range items(s["links"]) {
-		link, _ := item.(string)
-		other, alias, _ := strings.Cut(link, ":")
+		text, _ := item.(string)
+		other, alias, _ := strings.Cut(text, ":")
 		if p.services[other] == nil {
 			return errors.New(p.about(name, "links", "it links to %s, which the project doesn't deploy: remove the link", other))
 		}
-		if alias != "" {
+		clash := p.clashes[link{name, other, alias}]
+		if alias != "" && !clash.taken {
 			p.addAlias(other, alias)
+		}
+		if clash.private {
+			private = append(private, item)
 		}
 		addDependency(s, other)
 	}
 	for _, key := range []string{"container_name", "links", "expose"} { // all ports are open within a network
 		delete(s, key)
+	}
+	if len(private) > 0 {
+		s["links"] = private
 	}
 	return nil
 }
@@ -103,10 +111,7 @@ func (p *project) addAlias(name, alias string) {
 	if len(networks) == 0 {
 		networks[defaultNetwork] = nil
 	}
-	for _, key := range slices.Sorted(maps.Keys(networks)) {
-		if external, _ := reader.Get(p.model, "networks", key, "name").(string); external != "" && !known(external) {
-			continue
-		}
+	for _, key := range p.namedNetworks(name) {
 		if n := below(networks, key); !slices.Contains(items(n["aliases"]), any(alias)) {
 			n["aliases"] = append(items(n["aliases"]), alias)
 		}

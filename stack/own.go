@@ -47,6 +47,7 @@ func (in ownSource) set(out *spec.ServiceSpec) error {
 		}
 	}
 	in.settings.set(out)
+	setLinks(in, out)
 	for i := range out.Ports {
 		p := &out.Ports[i]
 		p.Addr = netip.Addr{}
