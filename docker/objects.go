@@ -193,6 +193,9 @@ func taskOf(w *shoalv1.Task, t spec.Task, of *shoalv1.Service, nets Networks) sw
 	} else if f != nil {
 		out.Status.Err = findings.Line(f)
 	}
+	if out.Status.Err == "" && state == spec.TaskRunning {
+		out.Status.Err = heldPort(of)
+	}
 	for _, a := range t.Attachments {
 		n := nets[a.Network]
 		at := swarm.NetworkAttachment{Network: swarm.Network{ID: a.Network, Meta: meta(n.GetVersion(), n.GetCreatedMs(), 0), Spec: swarm.NetworkSpec{Annotations: swarm.Annotations{Name: n.GetName(), Labels: orEmpty(n.GetLabels())},
