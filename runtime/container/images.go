@@ -235,9 +235,12 @@ func (c *imageConf) apply(s *spec.TaskSpec) error {
 		vols = append(vols, v)
 	}
 	slices.Sort(vols)
+	blobs := runtime.BlobMounts(*s, "")
 	for _, v := range vols {
-		if !slices.ContainsFunc(s.Mounts, func(m spec.Mount) bool { return m.At(v) }) {
-			s.Mounts = append(s.Mounts, spec.Mount{Type: spec.MountVolume, Target: v})
+		volume := spec.Mount{Type: spec.MountVolume, Target: v}
+		if !slices.ContainsFunc(s.Mounts, func(m spec.Mount) bool { return m.At(v) }) &&
+			!slices.ContainsFunc(blobs, func(b runtime.BlobMount) bool { return volume.At(b.Path) }) {
+			s.Mounts = append(s.Mounts, volume)
 		}
 	}
 	if h := ic.Healthcheck; h != nil && len(h.Test) > 0 {

@@ -67,7 +67,7 @@ func userPlaces(ms []spec.Mount) []place {
 
 // arrange puts places in the order in which they are mounted, the outer ones first, each where
 // resolve says that the image's symbolic links lead. Of two at one place the user's takes that
-// of Shoal's own, and one with a name that of a volume without.
+// of Shoal's own, but a volume without a name gives way to any other.
 func arrange(ps []place, resolve func(target string) (string, error)) ([]place, error) {
 	ps = slices.Clone(ps)
 	byDepth := func(of func(place) string) func(a, b place) int {
@@ -111,14 +111,14 @@ func arrange(ps []place, resolve func(target string) (string, error)) ([]place, 
 
 // prefer returns the one of two places that are the same which counts.
 func prefer(a, b place) (place, error) {
-	nameless := func(p place) bool { return p.user.Type == spec.MountVolume && p.user.Source == "" }
+	nameless := func(p place) bool { return p.user != nil && p.user.Type == spec.MountVolume && p.user.Source == "" }
 	switch {
-	case b.user == nil:
-		return a, nil
-	case a.user == nil, nameless(a):
+	case nameless(a):
 		return b, nil
-	case nameless(b):
+	case nameless(b), b.user == nil:
 		return a, nil
+	case a.user == nil:
+		return b, nil
 	}
 	return a, fmt.Errorf("mount targets %s and %s are the same place in the image: leave one of them out", a.as, b.as)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -121,5 +122,31 @@ func TestAMissingSourceBlamesNoImage(t *testing.T) {
 	err := e.cantStart("api:1", e.bind(&place{}, spec.Mount{Source: filepath.Join(t.TempDir(), "missing")}))
 	if text := err.Error(); strings.Count(text, "node2") != 1 || strings.Contains(text, "api:1") || strings.Contains(text, " -v") {
 		t.Errorf("got %s", text)
+	}
+}
+
+func TestSecretTakesThePlaceOfAnImageVolume(t *testing.T) {
+	c := &imageConf{}
+	c.Config.Cmd = []string{"true"}
+	c.Config.Volumes = map[string]struct{}{"/etc/tls.key": {}, "/site.conf/": {}, "/var/run/secrets/pw": {}}
+	b := runtime.Box{Blobs: "/blobs"}
+	b.Spec.Image = "web:1"
+	b.Spec.Secrets = []spec.BlobRef{{Name: "key", Target: "/etc/tls.key"}, {Name: "pw", Target: "pw"}}
+	b.Spec.Configs = []spec.BlobRef{{Name: "site", Target: "site.conf"}}
+	if err := c.apply(&b.Spec); err != nil {
+		t.Fatal(err)
+	}
+	if len(b.Spec.Mounts) != 1 {
+		t.Errorf("want only the volume behind a link, got %+v", b.Spec.Mounts)
+	}
+	link := func(target string) (string, error) { return strings.TrimPrefix(target, "/var"), nil }
+	ps, err := arrange(append(ownPlaces(b), userPlaces(b.Mounts())...), link)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range ps {
+		if p.user != nil {
+			t.Errorf("a volume hides %s", p.Destination)
+		}
 	}
 }
