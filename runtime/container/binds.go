@@ -18,12 +18,12 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// missingSourceError says that a node lacks the source of a bind mount. It names the node, and isn't about the image.
-type missingSourceError struct{ path, node string }
+// missingSourceError says that a node lacks the source of a mount. It names the node, and isn't about the image.
+type missingSourceError struct{ source, node string }
 
 func (e missingSourceError) Error() string {
-	return fmt.Sprintf("bind mount source %s does not exist on node %s: create it there, or run the task on a node that has it",
-		e.path, e.node)
+	return fmt.Sprintf("%s does not exist on node %s: create it there, or run the task on a node that has it",
+		e.source, e.node)
 }
 
 // bind mounts a directory or file of the node at a place. The agent's own are nobody's: who
@@ -35,7 +35,7 @@ func (e *Executor) bind(p *place, m spec.Mount) error {
 			return fmt.Errorf("bind mount source %s does not exist on node %s: %s", src, e.cfg.Node, spec.NoDockerLogs)
 		}
 		if !m.CreateSrc {
-			return missingSourceError{src, e.cfg.Node}
+			return missingSourceError{"bind mount source " + src, e.cfg.Node}
 		}
 		if err := os.MkdirAll(src, 0o755); err != nil {
 			return fmt.Errorf("bind mount source: %w", err)
@@ -295,7 +295,7 @@ func (e *Executor) subpath(v volume.Volume, sub string) (path string, done func(
 	defer unix.Close(root)
 	fd, err := unix.Openat2(root, sub, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS})
 	if errors.Is(err, unix.ENOENT) {
-		err = errors.New("it doesn't exist: create it first")
+		return "", nil, missingSourceError{fmt.Sprintf("volume-subpath %s of volume %s", sub, v.Name), e.cfg.Node}
 	}
 	if err != nil {
 		return fail(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -148,5 +149,13 @@ func TestSecretTakesThePlaceOfAnImageVolume(t *testing.T) {
 		if p.user != nil {
 			t.Errorf("a volume hides %s", p.Destination)
 		}
+	}
+}
+
+func TestAMissingSubpathBlamesNoImage(t *testing.T) {
+	e := &Executor{cfg: Config{Node: "node2"}}
+	_, _, err := e.subpath(volume.Volume{Name: "data", Path: t.TempDir()}, "missing")
+	if text := e.cantStart("api:1", err).Error(); !strings.Contains(text, "node2") || strings.Contains(text, "api:1") {
+		t.Errorf("got %s", text)
 	}
 }
