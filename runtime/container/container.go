@@ -450,6 +450,9 @@ func (e *Executor) start(ctx context.Context, b runtime.Box) (_ int, err error) 
 	if err := checkReadOnly(int(t.Pid()), m.places); err != nil {
 		return 0, err
 	}
+	if err := setTmpfsModes(fmt.Sprintf("/proc/%d/root", t.Pid()), m.places); err != nil {
+		e.log.Warn("can't set the mode of a container's tmpfs", "task", b.Name, "error", err)
+	}
 	if b.Admit != nil {
 		if err := b.Admit(int(t.Pid())); err != nil {
 			return 0, err

@@ -60,6 +60,7 @@ func (e *Executor) mounts(ctx context.Context, c *client.Client, img client.Imag
 			if m.places, err = arrange(all, within(root)); err != nil {
 				return err
 			}
+			markInImage(m.places, root)
 			if kept {
 				root = ""
 			}
@@ -245,7 +246,7 @@ func tmpfs(m spec.Mount, to string) specs.Mount {
 	}
 	mode := m.Mode
 	if mode == 0 {
-		mode = 0o1777
+		mode = defaultTmpfsMode
 	}
 	rw := "rw"
 	if m.ReadOnly {

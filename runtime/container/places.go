@@ -19,6 +19,7 @@ type place struct {
 	user        *spec.Mount // nil: one of Shoal's own
 	file        bool        // a file is mounted, not a directory
 	optional    bool        // left out where it has no room
+	inImage     bool        // the image has a file or directory at Destination
 }
 
 // below tells whether p is in the directory other.
