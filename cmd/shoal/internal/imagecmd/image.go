@@ -3,8 +3,6 @@ package imagecmd
 import (
 	"errors"
 	"fmt"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -85,45 +83,6 @@ func imagePull(c *cli.Env) *cobra.Command {
 		}}
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "suppress the progress output")
 	platform.Add(cmd.Flags())
-	c.OnNode(cmd, &node)
-	return cmd
-}
-
-func imagePrune(c *cli.Env) *cobra.Command {
-	var node, until string
-	var all, force bool
-	cmd := &cobra.Command{Use: "prune", Short: "Remove unused images from a node", Example: "  shoal image prune -a --filter until=24h", Args: cli.Exactly(0),
-		Long: "Prune removes untagged images that no task uses. With -a it removes all images that no\ntask uses. The images of each service's current, previous and canary version stay.",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var unused time.Duration
-			if until != "" {
-				v, ok := strings.CutPrefix(until, "until=")
-				if !ok {
-					return cli.UsageError(cmd, fmt.Errorf("--filter %q: use until=DURATION", until))
-				}
-				var err error
-				if unused, err = time.ParseDuration(v); err != nil || unused < 0 {
-					return cli.UsageError(cmd, fmt.Errorf("--filter %q: want a duration like 24h", until))
-				}
-			}
-			id, err := c.NodeRef(cmd, node)
-			if err != nil {
-				return err
-			}
-			resp, err := c.Node().ImagePrune(rpc.OnNode(cmd.Context(), id), &shoalv1.ImagePruneRequest{All: all, UnusedMs: unused.Milliseconds()})
-			if err != nil {
-				return err
-			}
-			for _, r := range resp.Removed {
-				fmt.Fprintln(c.Out, "Removed: "+r)
-			}
-			printNotes(c, "", resp)
-			fmt.Fprintf(c.Out, "Total reclaimed space: %s\n", bytesText(resp.Bytes))
-			return nil
-		}}
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "remove all unused images, not just untagged ones")
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "accepted for compatibility with Docker; there is no prompt")
-	cmd.Flags().StringVar(&until, "filter", "", "only remove images that have been unused for this long, until=DURATION")
 	c.OnNode(cmd, &node)
 	return cmd
 }

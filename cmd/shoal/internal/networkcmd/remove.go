@@ -3,8 +3,6 @@ package networkcmd
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -12,7 +10,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/spec"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 )
 
 func netPrune(c *cli.Env) *cobra.Command {
@@ -20,14 +18,14 @@ func netPrune(c *cli.Env) *cobra.Command {
 	var filters []string
 	cmd := &cobra.Command{Use: "prune", Short: "Remove all unused networks", Args: cli.Exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			want := map[string]string{}
+			var want output.PruneFilter
 			for _, f := range filters {
-				l, ok := strings.CutPrefix(f, "label=")
-				if !ok {
-					return cli.UsageError(cmd, fmt.Errorf("filter %q: want label=KEY or label=KEY=VALUE", f))
+				if strings.HasPrefix(f, "label=") && strings.Count(f, "=") == 2 {
+					f = strings.TrimSuffix(f, "=") // here, an empty value matches every value
 				}
-				k, v, _ := strings.Cut(spec.Text(l), "=")
-				want[k] = v
+				if ok := want.Add(f); !ok {
+					return cli.UsageError(cmd, fmt.Errorf("filter %q: use %s", f, output.PruneFilterForms))
+				}
 			}
 			if !force {
 				if !c.Confirm("This removes every network that no task and no service uses. Go on?") {
@@ -40,10 +38,7 @@ func netPrune(c *cli.Env) *cobra.Command {
 			}
 			var refused error // the user's own networks are removed all the same
 			for _, n := range nets {
-				if builtIn(n) || len(n.GetConfigs()) > 0 || slices.ContainsFunc(slices.Collect(maps.Keys(want)), func(k string) bool {
-					have, ok := n.Labels[k]
-					return !ok || (want[k] != "" && have != want[k])
-				}) {
+				if builtIn(n) || len(n.GetConfigs()) > 0 || !want.Selects(n.Labels) {
 					continue
 				}
 				users, err := users(cmd.Context(), c, n.Id)
@@ -69,7 +64,7 @@ func netPrune(c *cli.Env) *cobra.Command {
 			return refused
 		}}
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't prompt for confirmation")
-	cmd.Flags().StringArrayVar(&filters, "filter", nil, "only remove networks with a label, label=KEY[=VALUE] (repeatable)")
+	cmd.Flags().StringArrayVar(&filters, "filter", nil, "only remove networks that match "+output.PruneFilterForms+" (repeatable)")
 	return cmd
 }
 

@@ -12,6 +12,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -186,9 +187,16 @@ func giveUpVolumes(c *cli.Env, cmd *cobra.Command, node string, names []string) 
 func volumePrune(c *cli.Env) *cobra.Command {
 	var node string
 	var all, force bool
+	var filters []string
 	cmd := &cobra.Command{Use: "prune", Short: "Remove unused volumes", Example: "  shoal volume prune -a", Args: cli.Exactly(0),
 		Long: "Prune deletes anonymous volumes that no task uses, with their data. With -a it also deletes\nnamed volumes. It never deletes a volume that a stopped service returns to, or the volumes\nof plugins, which other nodes may use.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			var want output.PruneFilter
+			for _, f := range filters {
+				if ok := want.Add(f); !ok {
+					return cli.UsageError(cmd, fmt.Errorf("filter %q: use %s", f, output.PruneFilterForms))
+				}
+			}
 			id, resp, err := volumesOf(c, cmd, node, all)
 			if err != nil {
 				return err
@@ -198,7 +206,7 @@ func volumePrune(c *cli.Env) *cobra.Command {
 			}
 			var refused error // the user's own volumes are removed all the same
 			for _, v := range resp.Volumes {
-				if len(v.InUse) > 0 || v.GetNeeded() || !v.Anonymous && !all || v.GetDriver() != "" {
+				if len(v.InUse) > 0 || v.GetNeeded() || !v.Anonymous && !all || v.GetDriver() != "" || !want.Selects(v.GetLabels()) {
 					continue
 				}
 				if _, err := c.Node().VolumeRemove(rpc.OnNode(cmd.Context(), id), &shoalv1.VolumeRemoveRequest{Name: v.Name, Force: true}); connect.CodeOf(err) == connect.CodePermissionDenied {
@@ -212,6 +220,7 @@ func volumePrune(c *cli.Env) *cobra.Command {
 			return refused
 		}}
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "remove all unused volumes, not just anonymous ones")
+	cmd.Flags().StringArrayVar(&filters, "filter", nil, "only remove volumes that match "+output.PruneFilterForms+" (repeatable)")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "accepted for compatibility with Docker; there is no prompt")
 	c.OnNode(cmd, &node)
 	return cmd
