@@ -167,7 +167,7 @@ func testContainers(t *testing.T, s site) {
 		{"--hostname h1 --entrypoint /bin/busybox web:1 hostname", "h1"},
 		{"--read-only --entrypoint /bin/busybox web:1 sh -c 'touch /x || echo refused'", "refused"},
 		{"--tmpfs /mnt:size=1m --entrypoint /bin/busybox web:1 sh -c 'grep -c /mnt /proc/mounts'", "1"},
-		{"--tmpfs /tmp:mode=750 --entrypoint /bin/busybox web:1 stat -c %a /tmp", "750"},
+		{"--tmpfs /data:mode=1777 --entrypoint /bin/busybox web:1 stat -c %a /data", "1777"},
 		{"-v data1:/data --entrypoint /bin/busybox web:1 sh -c 'cat /data/seed; echo more > /data/x'", "from the image"},
 		{"-v data1:/data:ro --entrypoint /bin/busybox web:1 cat /data/x", "more"},
 		{"--sysctl net.ipv4.ip_default_ttl=42 --entrypoint /bin/busybox web:1 cat /proc/sys/net/ipv4/ip_default_ttl", "42"},

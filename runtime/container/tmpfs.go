@@ -20,12 +20,15 @@ const (
 // tmpfsMode returns the mode that a place's tmpfs should have, given the mode that it has.
 //
 // Older versions of runc give a tmpfs the mode of the directory below it. That is the image's directory, or after a
-// restart the mount point that runc itself has created. The image's mode stays if the user has set none. It also
-// stays if the user's mode denies the owner anything: that is an octal number that YAML has read as decimal.
+// restart the mount point that runc itself has created. The user's mode only adds to the image's, because running
+// services may rely on that. A mode that denies the owner anything adds nothing: YAML has read it as decimal.
 func tmpfsMode(p place, has uint32) uint32 {
 	asked := p.user.Mode
-	if asked&0o700 == 0o700 || !p.inImage && has == mountPointMode {
+	switch {
+	case !p.inImage && has == mountPointMode:
 		return cmp.Or(asked, defaultTmpfsMode)
+	case asked&0o700 == 0o700:
+		return has | asked
 	}
 	return has
 }

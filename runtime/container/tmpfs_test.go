@@ -15,6 +15,7 @@ func TestTmpfsMode(t *testing.T) {
 		{"the default after a restart", false, 0, 0o755, 0o1777},
 		{"the user's after a restart", false, 0o550, 0o755, 0o550},
 		{"the user's over the image's", true, 0o1777, 0o755, 0o1777},
+		{"the image's, if the user's would lock somebody out", true, 0o700, 0o1777, 0o1777},
 		{"the image's without the user's", true, 0, 0o755, 0o755},
 		{"that of a volume's directory", false, 0, 0o700, 0o700},
 		{"the image's over a decimal 1777", true, 1777, 0o1777, 0o1777},
