@@ -164,6 +164,7 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 	if c := in.TaskTemplate.ContainerSpec; c == nil || c.Image == "" {
 		return status(http.StatusBadRequest, "ContainerSpec: image reference must be provided")
 	}
+	in.Name = cmp.Or(in.Name, "svc-"+spec.NewID()[:6])
 	fitted, err := s.named(ctx, &in)
 	if err != nil {
 		return err
