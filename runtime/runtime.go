@@ -58,6 +58,9 @@ type Task struct {
 	Hostname   string `json:"hostname"`
 	ResolvConf []byte `json:"resolv_conf"`
 	Hosts      []byte `json:"hosts"`
+	// Rows and Cols are the size with which a container's terminal starts. With 0 it has none until a client sets one.
+	Rows uint16 `json:"rows,omitempty"`
+	Cols uint16 `json:"cols,omitempty"`
 	// Data is kept for the caller and comes back in Status.
 	Data []byte `json:"data,omitempty"`
 	// Keep: it may be started again (Renew), and goes on with the files that it has of

@@ -63,6 +63,9 @@ func (e *Executor) specOpts(b runtime.Box, img client.Image, mounts []specs.Moun
 	if s.TTY {
 		opts = append(opts, oci.WithTTY)
 	}
+	if s.TTY && b.Rows > 0 && b.Cols > 0 {
+		opts = append(opts, oci.WithTTYSize(int(b.Cols), int(b.Rows)))
+	}
 	if s.ReadOnly {
 		opts = append(opts, oci.WithRootFSReadonly())
 	}
