@@ -121,8 +121,12 @@ func (r *runner) check(ctx context.Context, h spec.HealthCheck) (err error) {
 	var out firstBytes
 	result := Check{Start: time.Now(), ExitCode: -1}
 	defer func() {
-		if result.End, result.Output = time.Now(), out.whole(); result.ExitCode < 0 {
+		result.End, result.Output = time.Now(), out.whole()
+		switch {
+		case result.ExitCode < 0 && result.Output == "":
 			result.Output = err.Error()
+		case result.ExitCode < 0: // the output shows where the check hung
+			result.Output = err.Error() + ": " + result.Output
 		}
 		if ctx.Err() == nil {
 			r.noteCheck(result)
