@@ -95,6 +95,7 @@ func ToRun(in container.CreateRequest) (out Run, warnings []string, err error) {
 	if err != nil {
 		return out, nil, unsupported("%v: other modes are not supported", err)
 	}
+	warnOfShortHealthTimes(c.Healthcheck, warn)
 	if t.Health, err = toHealth(c.Healthcheck); err != nil {
 		return out, nil, err
 	}
