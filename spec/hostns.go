@@ -28,6 +28,8 @@ func ParseHostNamespaces(pid, ipc, uts string) ([]string, error) {
 			return nil, fmt.Errorf("--%s %s: the container's name is missing: use container:NAME", f.name, f.value)
 		case strings.HasPrefix(f.value, SharedNetwork):
 			return nil, fmt.Errorf("--%s %s: a container can't share this namespace of another container: use --%s host, or omit it", f.name, f.value, f.name)
+		case !slices.Contains(f.own, f.value) && f.name != UTSNamespace:
+			return nil, fmt.Errorf("--%s %q: use host or container:NAME, or omit it", f.name, f.value)
 		case !slices.Contains(f.own, f.value):
 			return nil, fmt.Errorf("--%s %q: use host, or omit it", f.name, f.value)
 		}
