@@ -9,7 +9,7 @@ import (
 
 // diskFaults returns what this node should remember and can't.
 func (m *member) diskFaults() []disk.Fault {
-	hint := fmt.Sprintf("free some space in %s, or repair its disk; the agent retries automatically", m.cfg.DataDir)
+	hint := fmt.Sprintf("free some space or inodes in %s, or repair its disk; the agent retries automatically", m.cfg.DataDir)
 	return slices.Concat(
 		m.manager.Faults(hint),
 		disk.FaultOf("disk", m.g.DiskErr(), hint),

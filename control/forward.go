@@ -262,7 +262,7 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			msg = fmt.Errorf("the cluster has no leader: %w", err)
 		}
 	} else if m != nil && m.DiskErr() != nil {
-		msg = fmt.Errorf("the cluster has no leader, and this manager can't write its log: %w: free some space in %s, or repair its disk",
+		msg = fmt.Errorf("the cluster has no leader, and this manager can't write its log: %w: free some space or inodes in %s, or repair its disk",
 			m.DiskErr(), m.cfg.DataDir)
 	}
 	if len(silent) > 0 {

@@ -408,7 +408,7 @@ func refused(err error) bool {
 }
 
 // errFull is what users read if noSpace tells that containerd's disk is full.
-var errFull = errors.New("the disk of containerd is full: free some space, for instance with 'shoal image prune'")
+var errFull = errors.New("the disk of containerd is full: free some space, or inodes if 'df -i' shows none, for instance with 'shoal image prune'")
 
 func noSpace(err error) bool {
 	return says(err, "no space left on device", "disk quota exceeded")

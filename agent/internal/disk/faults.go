@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/base/diskwatch"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/metrics"
 )
@@ -58,6 +59,9 @@ func Room(dir string) error {
 	}
 	if free := st.Bavail * uint64(st.Bsize); st.Blocks > 0 && free < minRoom {
 		return fmt.Errorf("the disk of %s is full (%d KiB free)", dir, free>>10)
+	}
+	if st.Files > 0 && st.Ffree == 0 {
+		return fmt.Errorf("the disk of %s is full: %w (all %d are used)", dir, diskwatch.ErrNoInodes, st.Files)
 	}
 	return nil
 }

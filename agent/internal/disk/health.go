@@ -3,6 +3,7 @@ package disk
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -92,14 +93,22 @@ func Examine(ctx context.Context, w *diskwatch.Watch) (answers bool) {
 // Watched returns the fault that a Watch has found with the disk of a directory. Only if that answers, it also looks at
 // the room there.
 func Watched(w *diskwatch.Watch, dir string) []Fault {
-	const free = "free some space, for example with 'shoal image prune -a'; until then output of tasks is lost"
 	switch fault := w.Fault(); {
 	case fault.State > diskwatch.Full:
 		return FaultOf("disk", fault.Err(), repairHint)
 	case w.Waiting() >= lateAfter/2:
 		return nil
 	case fault.State == diskwatch.Full:
-		return FaultOf("disk", cmp.Or(Room(dir), fault.Err()), free)
+		return lackOfRoom(cmp.Or(Room(dir), fault.Err()))
 	}
-	return FaultOf("disk", Room(dir), free)
+	return lackOfRoom(Room(dir))
+}
+
+// lackOfRoom returns the Fault for a disk without free space or inodes, or none for nil.
+func lackOfRoom(err error) []Fault {
+	if errors.Is(err, diskwatch.ErrNoInodes) {
+		return FaultOf("disk", err, "each file needs an inode, whatever its size: remove many files, for example with "+
+			"'shoal image prune -a'; 'du --inodes -x' shows where they are")
+	}
+	return FaultOf("disk", err, "free some space, for example with 'shoal image prune -a'; until then output of tasks is lost")
 }

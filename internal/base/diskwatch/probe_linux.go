@@ -33,8 +33,14 @@ func probe(dir, file string, write bool) error {
 		return err
 	}
 	switch {
-	case st.Blocks > 0 && st.Bavail*uint64(st.Bsize) < lowRoom, st.Files > 0 && st.Ffree == 0:
+	case st.Blocks > 0 && st.Bavail*uint64(st.Bsize) < lowRoom:
 		return writeNameless(dir, leastRoom)
+	case st.Files > 0 && st.Ffree == 0:
+		err := writeNameless(dir, leastRoom)
+		if errors.Is(err, unix.ENOSPC) {
+			return ErrNoInodes
+		}
+		return err
 	case write:
 		return writeNameless(dir, block)
 	}

@@ -40,6 +40,9 @@ const (
 	Stalls
 )
 
+// ErrNoInodes says why a disk that has free space takes no new files.
+var ErrNoInodes = errors.New("it has no free inodes")
+
 // Fault is the state of a disk, with a text for people that stays the same while the fault lasts.
 type Fault struct {
 	State State
@@ -238,6 +241,8 @@ func (w *Watch) Run(ctx context.Context) {
 func (w *Watch) note(err error, wrote bool, began time.Time) {
 	var found Fault
 	switch {
+	case errors.Is(err, ErrNoInodes):
+		found = Fault{Full, fmt.Sprintf("the disk of %s is full: %s", w.dir, ErrNoInodes)}
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		found = Fault{Full, fmt.Sprintf("the disk of %s is full", w.dir)}
 	case errors.Is(err, syscall.EROFS):
