@@ -150,7 +150,10 @@ func (r *Runtime) Create(ctx context.Context, t runtime.Task) (_ runtime.Sandbox
 		}
 	}
 	dir := r.taskDir(t.ID)
-	if err := errors.Join(durable.MkdirAll(dir), keepOutput(dir)); err != nil {
+	if err := durable.MkdirAll(dir); err != nil {
+		return runtime.Sandbox{}, fmt.Errorf("task %s: %w", t.Name, err)
+	}
+	if err := keepOutput(dir); err != nil {
 		return runtime.Sandbox{}, fmt.Errorf("task %s: %w", t.Name, err)
 	}
 	tidy := os.RemoveAll
