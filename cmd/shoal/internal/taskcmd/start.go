@@ -4,28 +4,37 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/spec"
 )
 
-// ownTask finds a task of its own, by its name or ID. Of a service, or a replica of one,
-// the error says what to do instead: a text with its NAME.
+// ownTask finds a task of its own, by its name or ID. For a service, or a replica of one, the error says what to do
+// instead. In that text, NAME stands for the service's name.
 func ownTask(ctx context.Context, c *cli.Env, ref, instead string) (*shoalv1.Task, error) {
 	t, err := c.Task(ctx, ref)
 	if err != nil {
 		return nil, c.PointTo(ctx, ref, err, instead)
 	}
 	if t.Service != "" {
-		return nil, c.PointTo(ctx, t.Service, fmt.Errorf("task %s is a replica of a service", t.Name), instead)
+		return nil, replicaError(t, instead)
 	}
 	return t, nil
 }
 
-const startsService = "the service starts its replicas: use 'shoal svc update --force NAME' for new ones, 'shoal svc scale NAME=N' for more"
+// replicaError refuses a command for a replica. In instead, NAME stands for its service's name.
+func replicaError(t *shoalv1.Task, instead string) error {
+	service := spec.Task{Name: t.GetName(), Service: t.GetService()}.ServiceName()
+	return fmt.Errorf("task %s is a replica of service %s: %s", t.GetName(), service, strings.ReplaceAll(instead, "NAME", service))
+}
+
+const startsService = "the service starts its replicas: use 'shoal svc update --force NAME' for new ones, 'shoal svc scale NAME=N' for more, " +
+	"or 'shoal kill' to end one so that it is replaced"
 
 func startCmd(c *cli.Env) *cobra.Command {
 	var attach, stdin bool

@@ -71,7 +71,8 @@ func endTasks(ctx context.Context, c *cli.Env, refs []string, remove bool, how *
 			return c.PointTo(ctx, ref, err, how)
 		}
 		if t.Service != "" {
-			return fmt.Errorf("task %s is a replica of a service, which would replace it: use 'shoal svc scale' or 'shoal svc rm'", t.Name)
+			return fmt.Errorf("task %s is a replica of a service, which would replace it: use 'shoal svc scale' or 'shoal svc rm', "+
+				"or 'shoal kill' to end only this one", t.Name)
 		}
 		if err := c.API().StopTask(ctx, &shoalv1.StopTaskRequest{Ref: t.Id, Remove: remove, Stopping: how}); err != nil {
 			return err
