@@ -45,6 +45,7 @@ func TestPackageStaysSmall(t *testing.T) {
 			{What: "branches", By: 55, Why: "the records of stacks' deploys"},
 			{What: "methods of State", By: 1, Why: "the accessor of deploys"},
 			{What: "fields of State", By: 1, Why: "the records of stacks' deploys"},
+			{What: "branches", By: 3, Why: "the warning of a longer grace period"},
 		},
 		Advice: `give the feature a type of its own: see "Where new code goes" in CONTRIBUTING.md`,
 	})
