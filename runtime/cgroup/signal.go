@@ -46,7 +46,7 @@ func Signal(path string, sig syscall.Signal, pids ...int) error {
 	var held []*os.Process // each with a pidfd
 	for _, pid := range pids {
 		if p, err := os.FindProcess(pid); err == nil {
-			defer p.Release()
+			defer func() { _ = p.Release() }()
 			held = append(held, p)
 		}
 	}
