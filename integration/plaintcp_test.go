@@ -424,7 +424,9 @@ func (w plainLab) tells() {
 	const trace = "shoal trace client web:%d"
 	l := w.start(w.routes[routeFar], upward)
 	w.await("before info", l, "plain", soon())
-	w.wantIn("info", w.ok("node1", "shoal info"), "on (port 4789/tcp; 1 connection now)")
+	w.eventually(soon(), func() error { // info shows the kernel as the last pass has read it, before that pass's changes
+		return contains(w.ok("node1", "shoal info"), "on (port 4789/tcp; 1 connection now)")
+	})
 	w.wantIn("trace", w.ok("node1", trace, twinPort), "a busy connection leaves VXLAN", "1 connection with node2 now")
 	w.wantIn("doctor", w.ok("node1", "shoal doctor"), "busy connections to node2 have used port 4789/tcp")
 	defer w.obstruct(plainCuts[0])()
