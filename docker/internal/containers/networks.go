@@ -50,7 +50,7 @@ func exposed(t spec.Task) (out []network.Port) {
 	return out
 }
 
-// networkSettings has addresses and ports only while the container runs.
+// networkSettings has addresses and ports only while the container runs, and none on the network none.
 func (c Container) networkSettings(t spec.Task, posted Posted, nets docker.Networks) (out NetworkSettings) {
 	out.Ports, out.Networks = network.PortMap{}, map[string]*network.EndpointSettings{}
 	for _, a := range t.Attachments {
@@ -65,7 +65,7 @@ func (c Container) networkSettings(t spec.Task, posted Posted, nets docker.Netwo
 			out.GlobalIPv6PrefixLen, out.MacAddress = e.GlobalIPv6PrefixLen, e.MacAddress
 		}
 	}
-	if !c.Runs() {
+	if !c.Runs() || out.Networks[spec.NoneNetwork] != nil {
 		return out
 	}
 	for _, port := range exposed(t) {

@@ -62,6 +62,10 @@ var Accepted = []Known{
 		pattern: match(`^listed\..*\.(Aliases\.\d+|Mounts\.\d+\.Source)\|\|`),
 	},
 	{
+		What: "a container on the network `host`, or on another container's, shows its exposed ports",
+		Why:  "it can serve them",
+	},
+	{
 		What: "a start that fails because a port is taken sets no `ExitCode` and no `Error`",
 		Why:  "the managers refuse it before the node tries",
 	},
