@@ -45,9 +45,9 @@ func kinds() []kind {
 	}
 }
 
-// ReadBack creates a generated container, service or network, and posts back what inspect shows. Shoal must accept that,
-// show each value of the request that Docker shows, and change nothing that Docker doesn't. Both servers must be managers.
-// It also returns the object in words.
+// ReadBack creates a generated container, service or network, and posts back what inspect shows. Shoal must accept that
+// if Docker does, show each value of the request that Docker shows, and change nothing that Docker doesn't. Both servers
+// must be managers. It also returns the object in words.
 func (p Pair) ReadBack(ctx context.Context, seed uint64) (what string, found []Difference, err error) {
 	all := kinds()
 	k := all[seed%uint64(len(all))]
@@ -68,7 +68,7 @@ func (p Pair) ReadBack(ctx context.Context, seed uint64) (what string, found []D
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(shoal)) {
-		if key == "refused again" || strings.HasPrefix(key, "changed.") && docker[key] == "" {
+		if (key == "refused again" || strings.HasPrefix(key, "changed.")) && docker[key] == "" {
 			found = append(found, Difference{Key: key, Reference: docker[key], Tested: shoal[key]})
 		}
 	}
