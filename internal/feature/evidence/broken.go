@@ -139,7 +139,7 @@ func (r *Record) banned(ways []Way, since, now time.Time) bool {
 }
 
 // scans returns the ways of clients that try many ports of a server, or of a subnet. A way that has
-// worked is no part of a scan, and nor is one to a published port.
+// passed data is no part of a scan, and nor is one to a published port. A mere answer says less: scanners get those too.
 func (r *Record) scans(now time.Time) map[Ends]bool {
 	type target struct {
 		client netip.Addr
@@ -161,7 +161,7 @@ func (r *Record) scans(now time.Time) map[Ends]bool {
 	for e, w := range r.ways {
 		published := e.Kind == FromOutside && w.Last.Way.last().Place.Kind != InTask
 		if w.Last.Stage == FirstPacket && now.Sub(w.tried) <= 2*pause && e.Kind != FromProxy && !published &&
-			r.good[e.scope(false, false)].last().IsZero() {
+			!r.good[e.scope(false, false)].used {
 			server, subnet := targets(e)
 			note(server, e.Port())
 			note(subnet, e.scope(false, false))

@@ -33,6 +33,21 @@ func TestFaults(t *testing.T) {
 		"a port of the host":         {func(s *stage, _ int) { s.call(one, "192.0.2.1:22", "192.0.2.1:22").ban() }, 0},
 		"network policy":             {func(s *stage, _ int) { toTask(s, 80).drop(network, firewall).syn() }, 0},
 		"traces":                     {func(s *stage, _ int) { toTask(s, 80).send(Tagged, SYN, 0, 0, 0) }, 0},
+		"a scan that was once answered": {func(s *stage, n int) {
+			if n == 0 {
+				toTask(s, 81).syn().answer().send(0, RST, 1, 0, 0)
+				toTask(s, 82).open().send(0, RST|ACK, 1, 1, 0)
+				return
+			}
+			toTask(s, 81+n%5).refuse()
+		}, 0},
+		"a port in use fails beside a scan": {func(s *stage, n int) {
+			if n == 0 {
+				toTask(s, 81).succeed()
+			}
+			toTask(s, 81).refuse()
+			toTask(s, 82+n%5).refuse()
+		}, 1},
 		"a busy node sees only the ban": {func(s *stage, _ int) {
 			s.busy = s.Doubt(s.now) != Alarm
 			s.visit(one).ban().visit(other).succeed()

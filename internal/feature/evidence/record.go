@@ -94,6 +94,7 @@ func (e Ends) Port() uint16 {
 type successes struct {
 	answered, worked, closed time.Time
 	replied                  bool          // the server has sent data
+	used                     bool          // a connection has passed data. conntrack can't tell, so there a handshake counts
 	tapAt                    time.Duration // how long the tap had run at the last of them
 }
 
@@ -165,6 +166,7 @@ func (r *Record) succeed(e Ends, o, was Outcome) {
 	for _, key := range e.clears() {
 		s := r.good[key]
 		s.answered, s.replied = later(s.answered, o.Opened), s.replied || o.Replied
+		s.used = s.used || o.State == Works || o.Way.first().Kind == Tracked
 		switch {
 		case o.State == Works && o.Closed:
 			s.closed = later(s.closed, o.Since)
