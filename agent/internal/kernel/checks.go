@@ -41,10 +41,17 @@ func (k *Reader) CheckPlanes(_ context.Context, _ *doctor.Node, r *doctor.Report
 			}
 			r.Add(p.Name(), doctor.Error("can't set up "+first, "").Because(code, cause.Detail, p.Name()))
 		} else {
-			target := cmp.Or(processPlanes[p.Name()], "kernel")
-			r.Add(p.Name(), doctor.OK(fmt.Sprintf("the %s is up to date; the last pass took %s", target, p.Last().Elapsed.Round(time.Microsecond))))
+			r.Add(p.Name(), doctor.OK(passed(cmp.Or(processPlanes[p.Name()], "kernel"), p.Last())))
 		}
 	}
+}
+
+// passed describes a plane without failures by its last pass.
+func passed(target string, last reconcile.Pass) string {
+	if last.Gen == 0 {
+		return fmt.Sprintf("the agent hasn't checked the %s since its start", target)
+	}
+	return fmt.Sprintf("the %s is up to date; the last pass took %s", target, last.Elapsed.Round(time.Microsecond))
 }
 
 // CheckConflicts reports kernel objects of other programs that conflict with Shoal's.
