@@ -60,6 +60,7 @@ func (st *stage) compare(ports []int) {
 	st.Args = append(st.Args, "--data-path=nft")
 	for _, node := range []string{"node1", "node2"} {
 		st.restart(node)
+		st.awaitDoctorSays(node, "vip           the kernel is up to date") // until then, IPVS may still balance
 		st.awaitWays()
 		now := st.play(ports)
 		for _, scene := range slices.Sorted(maps.Keys(first)) {
