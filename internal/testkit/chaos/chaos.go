@@ -310,12 +310,15 @@ const (
 )
 
 func (w *world) round(ctx context.Context) {
+	short := len(w.o.LeaderFaults) > 0
+	if w.caughtUp == "" && !short { // a quiet point makes the clients, which the oracle and some faults need
+		w.awaitQuiet(ctx)
+	}
 	clients, err := w.startWorkload(ctx)
 	if err != nil {
 		w.problem("start the concurrent clients: %v", err)
 		return
 	}
-	short := len(w.o.LeaderFaults) > 0
 	if short {
 		w.hitLeaders(ctx, clients)
 	} else {
