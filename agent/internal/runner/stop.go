@@ -151,14 +151,15 @@ func (r *runner) takeDown(ctx context.Context) {
 // insist calls fn with the task until it succeeds, and says what of each failure; false: ctx
 // ended first.
 func (r *runner) insist(ctx context.Context, what string, fn func(context.Context, string) error) bool {
-	for {
+	for first := true; ; first = false {
 		err := fn(ctx, r.id)
 		if err == nil {
 			return true
 		}
 		level := slog.LevelError
-		if errors.Is(err, runtime.ErrUnavailable) {
-			level = slog.LevelWarn // doctor says so, if it stays away
+		// A first attempt can meet containerd's own cleanup of a dead shim. doctor names a runtime that stays away.
+		if first || errors.Is(err, runtime.ErrUnavailable) {
+			level = slog.LevelWarn
 		}
 		r.log.Log(ctx, level, what, "task", r.name(), "error", err)
 		if !sleep.For(ctx, time.Second) {
