@@ -325,7 +325,7 @@ suite_vm() {
 suite_advised() { slow guests_of advised advised; }
 
 suite_vm-long() {
-  local part
+  local part minutes=60
   for part in ${1:-$(parts_of vm-long)}; do
     # A guest is too slow to build a release.
     [ "$part" != scenes ] ||
