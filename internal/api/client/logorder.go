@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
@@ -45,7 +47,7 @@ func (o *logSorter) line(t *shoalv1.Task, m *shoalv1.LogsResponse) {
 		return
 	}
 	o.latest[t.Id] = max(o.latest[t.Id], m.AtNs)
-	o.held = append(o.held, heldLine{o.latest[t.Id], t, &shoalv1.LogsResponse{AtNs: m.AtNs, Stderr: m.Stderr, Line: slices.Clone(m.Line)}})
+	o.held = append(o.held, heldLine{o.latest[t.Id], t, proto.CloneOf(m)})
 	o.size += len(m.Line) + logLineCost
 	if o.size > logHeld {
 		o.flush()

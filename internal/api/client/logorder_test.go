@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
@@ -39,4 +41,15 @@ func TestSortingHoldsLittleAndBriefly(t *testing.T) {
 	defer release()
 	sink.Line(task, &shoalv1.LogsResponse{})
 	until(t, "the held line", func() bool { return len(h.of("t")) == 2 })
+}
+
+func TestSortedLinesKeepTheirFields(t *testing.T) {
+	var got *shoalv1.LogsResponse
+	sink, release := inOrder(LogSink{Line: func(_ *shoalv1.Task, m *shoalv1.LogsResponse) { got = m }}, time.Hour)
+	want := &shoalv1.LogsResponse{Stderr: true, AtMs: 7, AtNs: 7e6, Line: []byte("a")}
+	sink.Line(&shoalv1.Task{}, want)
+	release()
+	if !proto.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
 }
