@@ -17,6 +17,7 @@ type (
 	}
 	netInfo struct {
 		Name, Driver, Encrypting string
+		Encrypted                bool
 		Options                  map[string]string
 	}
 	onNet struct {
