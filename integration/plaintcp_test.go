@@ -59,6 +59,7 @@ func TestPlainTCPKeepsLastData(t *testing.T) {
 	w.resetsWithoutData()
 	lengthen := w.detour()
 	w.keepsLastData(lengthen)
+	w.keepsDataBeforeFIN(lengthen)
 	w.keepsLastDataWhileLeaving(lengthen)
 }
 

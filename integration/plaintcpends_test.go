@@ -223,6 +223,42 @@ func (w plainLab) resetsWithoutData() {
 	}
 }
 
+// keepsDataBeforeFIN: an answer arrives although its FIN overtakes it, and its sender repeats only the first packet before
+// a reset. If that packet overtook the answer too, the client would drop the rest for its older timestamp.
+func (w plainLab) keepsDataBeforeFIN(lengthen func(way string, by time.Duration)) {
+	var results []error
+	for _, route := range []int{routeFar, routeIPv6, routeOtherNode} {
+		lengthen("", 0)
+		l := w.start(w.routes[route], downward)
+		w.await("before the FIN", l, "plain", soon())
+		w.pause("before the FIN", l)
+		lengthen("plain", 60*time.Millisecond)
+		undo := w.obstruct(plainCut{rules: "udp dport 4789 ip length 650-800 drop"}) // the second packet isn't repeated
+		results = append(results, finThenAbort(l.twinConn))
+		undo()
+		w.finish("after the FIN", &plainLoad{twinConn: l.twinConn})
+	}
+	w.tally("the FIN overtakes the answer", results)
+}
+
+// finThenAbort has the server answer, send its FIN, and abort a moment later. It returns an error unless the client reads
+// the answer.
+func finThenAbort(c twinConn) error {
+	_, err := c.server.Write(lastAnswer)
+	time.Sleep(10 * time.Millisecond) // so that repeated data has a later timestamp
+	err = errors.Join(err, c.server.CloseWrite())
+	time.Sleep(10 * time.Millisecond) // TCP repeats data meanwhile
+	err = errors.Join(err, abort(c.server), c.client.SetDeadline(time.Now().Add(slow(5*time.Second))))
+	if err != nil {
+		return err
+	}
+	got, err := io.ReadAll(c.client)
+	if !bytes.Equal(got, lastAnswer) {
+		return fmt.Errorf("the client reads %d of %d bytes (%s)", len(got), len(lastAnswer), errorName(err))
+	}
+	return nil
+}
+
 // keepsLastDataWhileLeaving: answers arrive that are on their way when an agent ends their outer connections.
 func (w plainLab) keepsLastDataWhileLeaving(lengthen func(way string, by time.Duration)) {
 	lengthen("plain", 0)

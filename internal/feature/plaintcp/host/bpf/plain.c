@@ -7,7 +7,8 @@
 char __license[] SEC("license") = "GPL";
 
 // advances notes a packet of this side, and tells whether it has new data or a new acknowledgement. All others
-// take the tunnel. So a retransmission and its answer get through, whatever happens to the outer connection.
+// take the tunnel, unless they are early. So a retransmission and its answer get through, whatever happens to the outer
+// connection.
 static __always_inline bool advances(struct conn *c, __u32 number, const struct segment *s, __u64 now)
 {
 	if (s->flags & SYN) {
@@ -55,6 +56,14 @@ static __always_inline bool fits(struct conn *c, const struct segment *s, __u64 
 		return false;
 	}
 	return s->tcp.window != bpf_htons(KEEPALIVE_WINDOW);
+}
+
+// is_early tells whether a packet repeats data that the FIN may only have overtaken. It stays behind that data: else the
+// receiver would drop the rest for its older timestamps, and a reset could come before that is repeated too.
+static __always_inline bool is_early(const struct conn *c, const struct segment *s, __u64 now)
+{
+	return c->done && s->data && within(s->seq, c->carried, NEAR) && after(c->carried, s->seq) && is_underway(c, now) &&
+	       since(now, c->carried_at) < TIMEOUT;
 }
 
 // holds keeps a reset back that could overtake data in the outer connection, because nothing repeats data after a reset.
@@ -119,10 +128,13 @@ int shoal_plain_out(struct __sk_buff *skb)
 	bool without = !c || is_stopped(number);
 	if (skb->gso_size && (without || (c->use != CARRIES && since(now, c->offered_at) >= OFFER_LASTS)))
 		count(skb, &key, &s);
-	if (without || !advances(c, number, &s, now))
+	if (without)
+		return give_back(skb);
+	bool fresh = advances(c, number, &s, now);
+	if (!fresh && !is_early(c, &s, now))
 		return give_back(skb);
 	if (!fits(c, &s, now)) {
-		if (s.data || s.flags & FIN)
+		if (fresh && (s.data || s.flags & FIN))
 			c->strayed++;
 		return give_back(skb);
 	}
@@ -134,7 +146,7 @@ int shoal_plain_out(struct __sk_buff *skb)
 		return give_back(skb);
 	if (!convert(skb, &s, &to))
 		return TC_ACT_SHOT;
-	if (s.data) {
+	if (fresh && s.data) {
 		c->bytes_out += s.data;
 		c->carried = s.seq + s.data;
 		c->carried_at = now;
