@@ -1,6 +1,8 @@
 package client
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -23,7 +25,7 @@ func (j *lineJoiner) add(t *shoalv1.Task, m *shoalv1.LogsResponse) {
 		p.Line = append(p.Line, m.Line...)
 		m = p
 	} else if !whole {
-		m = &shoalv1.LogsResponse{Stderr: m.Stderr, AtMs: m.AtMs, AtNs: m.AtNs, Line: append([]byte(nil), m.Line...)}
+		m = proto.CloneOf(m)
 	}
 	if !whole && len(m.Line) < MaxLine {
 		if j.parts == nil {
