@@ -1,6 +1,6 @@
 module github.com/shoalnet/shoal
 
-go 1.26.6
+go 1.26.8
 
 tool (
 	connectrpc.com/connect/cmd/protoc-gen-connect-go

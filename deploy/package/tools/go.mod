@@ -1,7 +1,7 @@
 // What packages are made with, pinned: apart from what Shoal itself is made of.
 module github.com/shoalnet/shoal/deploy/package/tools
 
-go 1.26.6
+go 1.26.8
 
 tool github.com/goreleaser/nfpm/v2/cmd/nfpm
 
