@@ -57,6 +57,11 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	if was < spec.LevelRules && s.level >= spec.LevelRules {
 		upgrade{s, was}.apply()
 	}
+	if was < levels.V1_2 && s.level >= levels.V1_2 {
+		for _, step := range migrations {
+			step(s)
+		}
+	}
 	return Result{}
 }
 

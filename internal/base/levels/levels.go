@@ -3,7 +3,7 @@
 package levels
 
 // Current is this build's level.
-const Current = 29
+const Current = V1_2
 
 // Code asks for a level by one of these names. A level has a name for each thing that depends on it.
 const (
@@ -73,6 +73,7 @@ const (
 	Locations       = 29 // the option rewrite-location of routes
 	Preflights      = 29 // the option pass-preflight of routes
 	FarGateways     = 29 // the gateway of a network on the LAN may lie outside its subnet
+	V1_2            = 30 // all of version 1.2
 )
 
 // Brings says, by level, what users get. docs/design/levels.md has the commit of each.
@@ -119,4 +120,5 @@ var Brings = []string{
 	28: "jobs with a schedule; rollbacks of whole stacks; bridges show only the gateways that were asked for; " +
 		"containers that share PID or IPC namespaces, or take a port from a range; services go before workers' containers",
 	29: "routes that rewrite the redirects of replicas, or pass CORS preflights without a login; gateways outside a LAN's subnet",
+	30: "safe defaults for data, jobs, names, guards and drains",
 }

@@ -25,7 +25,7 @@ var Levels = []string{
 	"cf9e416", FirstLevel, "1f3244a", "81a690c", Released, "acf3664", "a3008e0", "b247dad", "4cc0a91", "0e1e1f6",
 	"7318ba9", "4053308", "d752148", "4014b8e", "2518d0f", "3f5ef5d", "2a5dc00", "7770af7", "0e7b654",
 	"fb06958", "4a0cc17", "18b32fc", "db34a16", "2bd8736", "392f642", "75a4b97", "63c58b9", "b2c285a", "9c0037f",
-	"65cb1ab",
+	"bfeb93d",
 }
 
 // FirstLevel is the commit of the first build that has a feature level: all newer ones
