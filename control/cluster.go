@@ -55,8 +55,9 @@ func (s *clusterCalls) UpdateCluster(ctx context.Context, req *shoalv1.UpdateClu
 		Docker: in.GetDocker(), Updated: time.Now().UnixMilli(),
 	}}
 	cmd.PlainTCP = req.PlainTcp
-	if req.MeshIsolation != nil {
-		cmd.MeshIsolation = map[bool]string{true: spec.IsolationOn, false: spec.IsolationOff}[req.GetMeshIsolation()]
+	if req.MeshIsolation != nil && !req.GetMeshIsolation() {
+		return nil, connect.NewError(connect.CodeInvalidArgument,
+			errors.New("the mesh always isolates hosts from other nodes' tasks: make the program a --backend of a service"))
 	}
 	_, err := s.h.Propose(ctx, state.Command{UpdateCluster: cmd})
 	return &shoalv1.UpdateClusterResponse{}, err

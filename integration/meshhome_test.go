@@ -97,10 +97,6 @@ func (s atHome) hosts() {
 	s.matches("node1", "reaches web.1", "shoal trace c 240.85.0.2:8080")
 	s.ok("node1", "shoal svc update --route-add http://shop.example.com:80 web")
 	s.matches("node1", `"client"`, "shoal exec c curl -sm 2 -H Host:shop.example.com http://240.85.0.2/")
-	s.ok("node1", "shoal cluster update --mesh-isolation=false")
-	s.sees(task, "240.85.0.2:2222", "240.85.0.1")
-	s.ok("node1", "shoal cluster update --mesh-isolation")
-	s.isRefused(task, "240.85.0.2:2222")
 }
 
 // nas publishes a server of the home's LAN at the rented server.

@@ -26,7 +26,7 @@ func clusterCmd(c *cli.Env) *cobra.Command {
 }
 
 func updateCmd(c *cli.Env) *cobra.Command {
-	var autolock, mesh, isolation, encrypt, plainTCP, detach bool
+	var autolock, mesh, encrypt, plainTCP, detach bool
 	var wait time.Duration
 	var history int64
 	var interval uint64
@@ -47,8 +47,7 @@ last. Each first checks that it reaches all others there. Tasks continue.`,
 			"  shoal cluster update --container-scope node\n  shoal cluster update --task-history-limit 2",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, changed := cmd.Context(), cmd.Flags().Changed
-			settings := changed("task-history-limit") || changed("snapshot-interval") || changed("plain-tcp") || changed("mesh-isolation") ||
-				changed("container-scope")
+			settings := changed("task-history-limit") || changed("snapshot-interval") || changed("plain-tcp") || changed("container-scope")
 			if err := spec.ValidateContainerScope(scope); err != nil {
 				return cli.UsageError(cmd, err)
 			}
@@ -84,9 +83,6 @@ last. Each first checks that it reaches all others there. Tasks continue.`,
 				if changed("plain-tcp") {
 					req.PlainTcp = &plainTCP
 				}
-				if changed("mesh-isolation") {
-					req.MeshIsolation = &isolation
-				}
 				if changed("container-scope") {
 					req.ContainerScope = scope
 				}
@@ -108,7 +104,6 @@ last. Each first checks that it reaches all others there. Tasks continue.`,
 	f := cmd.Flags()
 	f.BoolVar(&autolock, "autolock", false, "encrypt the managers' state on disk; after a restart they need 'shoal unlock'")
 	f.BoolVar(&mesh, "mesh", false, "connect the nodes through WireGuard, so that they can be behind NATs; it can't be turned off again")
-	f.BoolVar(&isolation, "mesh-isolation", false, "let tasks reach only published ports at other nodes' addresses in the mesh; on in a new mesh")
 	f.BoolVar(&encrypt, "encrypt", false, "encrypt the traffic of all overlay networks between nodes")
 	f.BoolVar(&plainTCP, "plain-tcp", false, "let busy TCP connections leave VXLAN where cards don't offload it; on in new clusters")
 	f.StringVar(&scope, "container-scope", spec.ScopeCluster,

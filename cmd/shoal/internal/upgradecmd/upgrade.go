@@ -113,7 +113,7 @@ func read(ctx context.Context, c *cli.Env) (out outlook.Cluster, _ error) {
 func readUsers(ctx context.Context, c *cli.Env, into *outlook.Cluster) error {
 	users, err := c.Control().ListUsers(ctx, &shoalv1.ListUsersRequest{})
 	if connect.CodeOf(err) == connect.CodePermissionDenied {
-		fmt.Fprintln(c.Err, "warning: the changes for users are left out, because only admins can list users")
+		fmt.Fprintln(c.Err, "warning: the changes for users and for the cluster's settings are left out, because only admins can list users")
 		return nil
 	} else if err != nil {
 		return err
@@ -125,6 +125,7 @@ func readUsers(ctx context.Context, c *cli.Env, into *outlook.Cluster) error {
 	if err != nil {
 		return err
 	}
+	into.Shown = shown
 	into.Pools, err = api.Prefixes("pool", shown.GetCluster().GetAddressPools())
 	return err
 }

@@ -70,7 +70,7 @@ func diversionFindings(all []mesh.Diversion) (out []doctor.Finding) {
 // enoughRelays is how many relays a cluster needs to outlive one.
 const enoughRelays = 2
 
-// isolationFindings reports whether tasks reach the programs of other hosts, although nobody has chosen that.
+// isolationFindings names the nodes that are too old to keep their tasks from the programs of other hosts.
 func isolationFindings(node *doctor.Node) []doctor.Finding {
 	a := node.Assignment()
 	if !a.Known() || len(a.Nodes) < 2 {
@@ -82,13 +82,10 @@ func isolationFindings(node *doctor.Node) []doctor.Finding {
 			old = append(old, a.Nodes[i].Name)
 		}
 	}
-	const reach = " reach all programs of this host through the mesh, also behind its firewall or NAT"
-	switch chosen := node.Self.Cluster.MeshIsolation; {
-	case chosen == "" && a.Level >= spec.LevelIsolation:
-		return []doctor.Finding{doctor.Warn("the tasks of all nodes"+reach,
-			"stop that with 'shoal cluster update --mesh-isolation', or keep it with 'shoal cluster update --mesh-isolation=false'")}
-	case chosen == spec.IsolationOn && len(old) > 0:
-		return []doctor.Finding{doctor.Warn("the tasks of "+spec.Few(old)+reach, "upgrade Shoal on "+spec.Few(old))}
+	if len(old) == 0 {
+		return nil
 	}
-	return nil
+	return []doctor.Finding{doctor.Warn(
+		"the tasks of "+spec.Few(old)+" reach all programs of this host through the mesh, also behind its firewall or NAT",
+		"upgrade Shoal on "+spec.Few(old))}
 }

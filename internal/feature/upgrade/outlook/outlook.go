@@ -26,12 +26,13 @@ type Cluster struct {
 	Services []spec.Service
 	Copies   []*shoalv1.VolumeCopy
 	Users    []spec.User
+	Shown    *shoalv1.ShowClusterResponse // nil unless an admin asks
 }
 
 // Change is one effect of the upgrade on one object.
 type Change struct {
 	Code string `json:"code"`
-	Kind string `json:"kind"` // node, service, user or volume
+	Kind string `json:"kind"` // cluster, node, service, user or volume
 	Name string `json:"name"`
 	Text string `json:"text"`
 	Hint string `json:"hint,omitempty"`
@@ -55,6 +56,7 @@ var finders = []struct {
 	{levels.Boot, "configs-on-disk", eachService(Cluster.configsOnDisk)},
 	{spec.LevelRules, "job-waits", eachService(Cluster.jobWaits)},
 	{spec.LevelRules, "image-first", eachService(Cluster.imageFirst)},
+	{levels.V1_2, "mesh-isolation", Cluster.meshIsolation},
 }
 
 // Of returns the changes for a cluster. The result is never nil.
