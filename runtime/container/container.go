@@ -37,6 +37,7 @@ import (
 	"github.com/containerd/typeurl/v2"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/feature/volumes/taskvolumes"
 	"github.com/shoalnet/shoal/internal/kernel/fstab"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
@@ -642,10 +643,6 @@ func (e *Executor) Remove(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	anonymous, err := e.volumesOf(id)
-	if err != nil {
-		return err
-	}
 	var had []string
 	ctr, err := c.LoadContainer(ctx, id)
 	switch {
@@ -655,7 +652,6 @@ func (e *Executor) Remove(ctx context.Context, id string) error {
 	default:
 		if labels, err := ctr.Labels(ctx); err == nil { // those of earlier versions
 			had = volumeNames(labels)
-			anonymous = append(anonymous, had...)
 		}
 		if err := e.end(ctx, ctr); err != nil {
 			return err
@@ -670,14 +666,8 @@ func (e *Executor) Remove(ctx context.Context, id string) error {
 	if err := c.SnapshotService(e.cfg.Snapshotter).Remove(ctx, e.snapshotKey(id)); err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove the file system of task %s: %w", id, e.unavailable(err))
 	}
-	for _, name := range anonymous {
-		if v, err := e.cfg.Volumes.Get(name); err == nil && v.Anonymous && !v.Kept {
-			// Another container may have it too ('run --volumes-from'): the last one removes it.
-			err := e.cfg.Volumes.RemoveUnused(ctx, name, e.users(name))
-			if err != nil && !errors.Is(err, volume.ErrNotFound) && !errors.Is(err, volume.ErrInUse) {
-				return err
-			}
-		}
+	if err := taskvolumes.RemoveAnonymous(ctx, e.cfg.Volumes, id, had, e.VolumesInUse); err != nil {
+		return err
 	}
 	for _, name := range had {
 		e.idle(ctx, name)
@@ -794,20 +784,6 @@ func (e *Executor) List(ctx context.Context) ([]string, error) {
 		}
 	}
 	return slices.Sorted(maps.Keys(ours)), nil
-}
-
-// volumesOf names the volumes that were made for a task alone.
-func (e *Executor) volumesOf(task string) (out []string, err error) {
-	if e.cfg.Volumes == nil {
-		return nil, nil
-	}
-	vs, err := e.cfg.Volumes.List()
-	for _, v := range vs {
-		if v.Task == task {
-			out = append(out, v.Name)
-		}
-	}
-	return out, err
 }
 
 // VolumesInUse tells which volumes are in a container, and in whose.

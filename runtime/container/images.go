@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +25,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/feature/images/imagename"
+	"github.com/shoalnet/shoal/internal/feature/volumes/taskvolumes"
 	"github.com/shoalnet/shoal/internal/kernel/fstab"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -230,19 +232,7 @@ func (c *imageConf) apply(s *spec.TaskSpec) error {
 		}
 	}
 	slices.Sort(s.Expose)
-	var vols []string
-	for v := range ic.Volumes {
-		vols = append(vols, v)
-	}
-	slices.Sort(vols)
-	blobs := runtime.BlobMounts(*s, "")
-	for _, v := range vols {
-		volume := spec.Mount{Type: spec.MountVolume, Target: v}
-		if !slices.ContainsFunc(s.Mounts, func(m spec.Mount) bool { return m.At(v) }) &&
-			!slices.ContainsFunc(blobs, func(b runtime.BlobMount) bool { return volume.At(b.Path) }) {
-			s.Mounts = append(s.Mounts, volume)
-		}
-	}
+	taskvolumes.AddFromImage(s, slices.Collect(maps.Keys(ic.Volumes)))
 	if h := ic.Healthcheck; h != nil && len(h.Test) > 0 {
 		s.Health = health(s.Health, h.Test, h.Interval, h.Timeout, h.StartPeriod, h.StartInterval, h.Retries)
 	}

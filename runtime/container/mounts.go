@@ -17,6 +17,7 @@ import (
 	"github.com/opencontainers/image-spec/identity"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/shoalnet/shoal/internal/feature/volumes/taskvolumes"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
@@ -158,11 +159,7 @@ func (e *Executor) volume(ctx context.Context, m *mounted, p *place, t runtime.T
 	if e.cfg.Volumes == nil {
 		return errors.New("this node doesn't support volumes")
 	}
-	want := volume.Volume{Name: p.user.VolumeName(t.ID), Labels: p.user.Labels, Options: p.user.DriverOpts}
-	want.Plugin = spec.VolumePlugin(p.user.Driver)
-	if p.user.Source == "" {
-		want.Task = t.ID
-	}
+	want := taskvolumes.Wanted(t, *p.user)
 	var fill volume.Filler
 	if image != "" && !p.user.NoCopy && p.user.Subpath == "" {
 		from, err := fs.RootPath(image, p.Destination)

@@ -5,6 +5,7 @@
 //   - treesync: copies a directory tree in rounds that send only the changed blocks
 //   - inodeflags: the flags of chattr, and the removal of files that they protect
 //   - volumehome: chooses the node for a command that names a volume
+//   - taskvolumes: decides which volumes a container gets, and which of them go with it
 //   - onnode/mover: reports a node's volumes, does its part of a move, and gets images before a stop
 //   - onnode/backup: exports a volume as it is at one moment
 //   - onnode/plugins: reports a node's volume plugins
