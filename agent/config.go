@@ -28,6 +28,7 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/plaintcp"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/proxy"
 	usersnode "github.com/shoalnet/shoal/internal/feature/users/onnode"
+	"github.com/shoalnet/shoal/internal/kernel/fstab"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/internal/node/listen"
 	"github.com/shoalnet/shoal/overlay"
@@ -135,6 +136,8 @@ type Config struct {
 	Images runtime.Images
 	// Volumes are the node's.
 	Volumes *volume.Store
+	// Files are the node's files and file systems. The zero value has those of this process.
+	Files fstab.Machine
 	// ImageTTL is how long an image that only tasks asked for stays after the last
 	// of them; 0: for ever.
 	ImageTTL time.Duration

@@ -70,7 +70,7 @@ func (m *member) list() partlist.List {
 		m.mover,
 		m.plugins,
 		m.writers,
-		writers.Advice{Volumes: cfg.Volumes},
+		writers.Advice{Volumes: cfg.Volumes, Mounts: cfg.Files.Mounts},
 		m.images,
 		m.certs,
 		checks.Rules,

@@ -44,8 +44,8 @@ var verbs = map[string]verb{
 	"on":          {usage: "NODE", run: (*scenario).on},
 	"as":          {usage: "USER", run: (*scenario).as},
 	"user":        {usage: "NAME [FLAG...]", run: (*scenario).user},
-	"push":        {usage: "IMAGE BUILD", run: (*scenario).push},
-	"archive":     {usage: "FILE IMAGE BUILD", run: (*scenario).archive},
+	"push":        {usage: "IMAGE BUILD [VOLUME...]", run: (*scenario).push},
+	"archive":     {usage: "FILE IMAGE BUILD [VOLUME...]", run: (*scenario).archive},
 	"certificate": {usage: "FILE HOST", run: (*scenario).certificate},
 	"capture":     {usage: "VARIABLE PATTERN", run: (*scenario).capture},
 	"exits":       {usage: "STATUS COMMAND...", run: (*scenario).exits},
@@ -129,7 +129,7 @@ func (s *scenario) cluster(args []string) {
 	args = append(args, []string{"1", "20"}[len(args)-1:]...)
 	timers := gossip.Tuning{}.SlowProbes(s.number(args[2]))
 	w, err := world.Simulate(s.ctx, s.number(args[0]), s.number(args[1]), func(m *sim.Machine) {
-		m.Gossip, s.machines = timers, append(s.machines, m)
+		m.Gossip, m.Seed, s.machines = timers, s.Getenv("WORK"), append(s.machines, m)
 	})
 	s.Check(err)
 	s.world = w
@@ -168,7 +168,7 @@ func (s *scenario) as(args []string) {
 func (s *scenario) user(args []string) { s.Check(s.world.AddUser(s.ctx, s.node, args[0], args[1:]...)) }
 
 func (s *scenario) push(args []string) {
-	image, err := s.world.Image(args[1])
+	image, err := s.world.ImageWithVolumes(args[1], args[2:])
 	s.Check(err)
 	s.world.Registry.Push(args[0], image)
 }
@@ -178,5 +178,5 @@ func (s *scenario) certificate(args []string) {
 }
 
 func (s *scenario) archive(args []string) {
-	s.Check(s.world.WriteImage(s.MkAbs(args[0]), args[1], args[2]))
+	s.Check(s.world.WriteImage(s.MkAbs(args[0]), args[1], args[2], args[3:]...))
 }

@@ -102,13 +102,22 @@ func (w *World) Close() error { return errors.Join(w.close(), os.RemoveAll(w.Dir
 // Image returns an image that runs the server of package app. Its variable BUILD tells it from other images.
 // env has further variables.
 func (w *World) Image(build string, env ...string) (imagefile.Image, error) {
+	return w.ImageWithVolumes(build, nil, env...)
+}
+
+// ImageWithVolumes is Image with a VOLUME at each of some directories.
+func (w *World) ImageWithVolumes(build string, volumes []string, env ...string) (imagefile.Image, error) {
 	config := map[string]any{"Entrypoint": []string{"/app"}, "Cmd": []string{"serve"}, "Env": append([]string{"BUILD=" + build}, env...)}
+	dirs := map[string]struct{}{}
+	for _, dir := range volumes {
+		dirs[dir], config["Volumes"] = struct{}{}, dirs
+	}
 	return imagefile.New(runtime.GOARCH, config, imagefile.File{Name: "app", Mode: 0o755, Data: w.program})
 }
 
 // WriteImage saves an Image under a name, as docker save does.
-func (w *World) WriteImage(file, name, build string) error {
-	image, err := w.Image(build)
+func (w *World) WriteImage(file, name, build string, volumes ...string) error {
+	image, err := w.ImageWithVolumes(build, volumes)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@
 //	ONCE=1        it ends with status 0 after its first record, as a job does
 //	BEAT          it reports to the witness at this interval, as if it wrote to shared storage
 //	DATA          "rw": it adds a record to DataFile when it starts and when it stops. "ro": it only reads the file
+//	FILE          another path for DataFile
 //
 // With STANDIN=1, the program stands in for any image: options start the server, and unknown commands succeed.
 //
@@ -99,7 +100,7 @@ func (p Process) run(ctx context.Context, argv []string) error {
 	case name == "cat":
 		return p.cat(args)
 	case name == "write" && len(args) > 0:
-		return os.WriteFile(p.Path(args[0]), []byte(strings.Join(args[1:], " ")+"\n"), 0o644)
+		return p.write(args[0], strings.Join(args[1:], " "))
 	case name == "exit" && len(args) == 1:
 		n, err := strconv.Atoi(args[0])
 		if err != nil {
@@ -133,6 +134,14 @@ func (p Process) standsIn() bool { return p.Env["STANDIN"] == "1" }
 func (p Process) print(line string) error {
 	_, err := fmt.Fprintln(p.Stdout, line)
 	return err
+}
+
+// write replaces a file with one line, and creates its directory.
+func (p Process) write(file, line string) error {
+	if err := os.MkdirAll(path.Dir(p.Path(file)), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(p.Path(file), []byte(line+"\n"), 0o644)
 }
 
 func (p Process) cat(files []string) error {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -46,8 +47,12 @@ func (p Process) serve(ctx context.Context) error {
 
 	hello := Report{Event: Started, Env: p.Env}
 	write := func() error { return nil }
+	file := p.Path(cmp.Or(p.Env["FILE"], DataFile))
 	if p.Env["DATA"] == "rw" {
-		f, err := os.OpenFile(p.Path(DataFile), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
+		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+			return err
+		}
+		f, err := os.OpenFile(file, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 		if err != nil {
 			return err
 		}
@@ -64,7 +69,7 @@ func (p Process) serve(ctx context.Context) error {
 			return nil
 		}
 	}
-	hello.Records = Records(p.Path(DataFile))
+	hello.Records = Records(file)
 	w.tell(ctx, hello)
 	if err := p.print("serving build " + p.Env["BUILD"]); err != nil {
 		return err

@@ -4,12 +4,15 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/feature/volumes/taskvolumes"
+	"github.com/shoalnet/shoal/internal/testkit/app"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
@@ -32,7 +35,10 @@ func (p *programs) Prepare(ctx context.Context, t runtime.Task, progress func(st
 		return s, cause.Errorf(cause.NoImage, "node %s: %w", p.images.node, err)
 	}
 	var image struct {
-		Config struct{ Entrypoint, Cmd, Env []string }
+		Config struct {
+			Entrypoint, Cmd, Env []string
+			Volumes              map[string]struct{}
+		}
 	}
 	if err := json.Unmarshal(h.Config, &image); err != nil {
 		return s, err
@@ -43,51 +49,95 @@ func (p *programs) Prepare(ctx context.Context, t runtime.Task, progress func(st
 		}
 	}
 	s.Env = append(image.Config.Env, s.Env...)
+	taskvolumes.AddFromImage(&s, slices.Collect(maps.Keys(image.Config.Volumes)))
 	if s.Health != nil && (s.Health.Disabled || s.Health.Command == "" && len(s.Health.Exec) == 0) {
 		s.Health = nil
 	}
 	return s, nil
 }
 
-// mount creates a task's files and named volumes, and returns the function that finds a file of the task on the
-// machine. Other volumes and tmpfs are directories of the task's own.
+// mount creates a task's files and volumes, and returns the function that finds a file of the task on the machine.
+// A tmpfs is a directory of the task's own. A host task has the machine's files, except for its secrets, its configs
+// and its app.HealthFile.
 func (p *programs) mount(ctx context.Context, t runtime.Task) (func(string) string, error) {
 	image, err := p.images.find(t.Spec.Image)
 	if err != nil && t.Spec.Image != "" {
 		return nil, err
 	}
 	root := filepath.Join(p.dir, t.ID)
+	sources := map[string]string{app.HealthFile: filepath.Join(root, app.HealthFile)}
 	err = os.MkdirAll(root, 0o755)
 	for i, blob := range runtime.BlobMounts(t.Spec, "") {
 		file := filepath.Join(root, blob.Path)
+		sources[blob.Path] = file
 		err = errors.Join(err, os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, t.Files[i], 0o600))
 	}
-	sources := map[string]string{"/": root}
+	if err != nil {
+		return nil, err
+	}
 	var names []string
 	for _, m := range t.Spec.Mounts {
-		switch target := filepath.Clean(m.Target); {
+		source := filepath.Join(root, m.Path())
+		switch {
+		case m.OfDockerSocket(): // no program uses it
 		case m.Type == spec.MountBind:
-			sources[target] = m.Source
-		case m.Type != spec.MountVolume || m.Source == "":
-			err = errors.Join(err, os.MkdirAll(filepath.Join(root, target), 0o755))
-		case len(m.DriverOpts) > 0 || spec.VolumePlugin(m.Driver) != "":
-			return nil, fmt.Errorf("volume %s: a simulated node mounts no other file systems", m.Source)
-		default:
-			v, release, err := p.volumes.Use(ctx, volume.Volume{Name: m.VolumeName(t.ID), Labels: m.Labels}, nil)
-			if err != nil {
-				return nil, err
+			source, err = p.files.source(m.Source)
+		case m.Type == spec.MountVolume:
+			want := taskvolumes.Wanted(t, m)
+			var release func()
+			if source, release, err = p.useVolume(ctx, want); err == nil {
+				defer release()
 			}
-			defer release()
-			sources[target], names = filepath.Join(v.Path, m.Subpath), append(names, v.Name)
+			source, names = filepath.Join(source, m.Subpath), append(names, want.Name)
+		default:
+			err = os.MkdirAll(source, 0o755)
 		}
+		if err != nil {
+			return nil, err
+		}
+		sources[m.Path()] = source
 	}
 	p.change(t.ID, func(t *task) { t.digest, t.volumes = image.Digest, names })
 	return func(name string) string {
 		name = filepath.Join("/", name)
-		at := name
-		for sources[at] == "" {
-			at = filepath.Dir(at)
+		for at := name; at != "/"; at = filepath.Dir(at) {
+			if source := sources[at]; source != "" {
+				return filepath.Join(source, strings.TrimPrefix(name, at))
+			}
 		}
-		return filepath.Join(sources[at], strings.TrimPrefix(name, at))
-	}, err
+		if t.Spec.Image == "" {
+			return p.files.path(name)
+		}
+		return filepath.Join(root, name)
+	}, nil
+}
+
+// useVolume returns the directory with a volume's files. The volume can't be removed until release is called.
+func (p *programs) useVolume(ctx context.Context, want volume.Volume) (dir string, release func(), err error) {
+	v, err := p.volumes.Get(want.Name)
+	if want.Elsewhere() {
+		v, _, err = p.volumes.CreateWith(want)
+	} else if errors.Is(err, volume.ErrNotFound) {
+		err = nil
+	}
+	switch {
+	case err != nil:
+	case v.Binds(): // the store would look for the directory outside of this machine
+		dir, err = p.files.source(v.Path)
+		return dir, func() {}, err
+	case v.Elsewhere():
+		err = p.files.mount(v)
+	}
+	if err != nil {
+		return "", nil, err
+	}
+	v, release, err = p.volumes.Use(ctx, want, nil)
+	return v.Path, release, err
+}
+
+// removeContainer lets go of a task's image and volumes.
+func (p *programs) removeContainer(ctx context.Context, id string) error {
+	var had []string
+	p.change(id, func(t *task) { had, t.digest, t.volumes = t.volumes, "", nil })
+	return taskvolumes.RemoveAnonymous(ctx, p.volumes, id, had, p.images.VolumesInUse)
 }

@@ -17,6 +17,7 @@ import (
 // agent, and only its programs go on.
 func (m *Machine) Copy(addr netip.Addr, log *slog.Logger) (*Machine, error) {
 	c := &Machine{Name: m.Name, Addr: addr, Dir: filepath.Join(m.Dir, "copy"), Registry: m.Registry, Log: log, Switch: m.Switch, Gossip: m.Gossip}
+	c.Seed, c.server = m.Seed, m.Server()
 	c.WireGuard.Store(m.WireGuard.Load())
 	c.assemble()
 	m.images.mu.Lock()
@@ -40,7 +41,7 @@ func (m *Machine) Copy(addr netip.Addr, log *slog.Logger) (*Machine, error) {
 	if err := os.MkdirAll(c.Dir, 0o755); err != nil {
 		return nil, err
 	}
-	if out, err := exec.Command("cp", "-a", m.DataDir(), c.Dir).CombinedOutput(); err != nil {
+	if out, err := exec.Command("cp", "-a", m.DataDir(), m.Root(), c.Dir).CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("copy the disk of %s: %w: %s", m.Name, err, out)
 	}
 	return c, nil

@@ -1,7 +1,8 @@
 // Package sim gives the agents of package fleet machines with just enough truth for users' commands: volumes with
 // files, images with digests, and programs (package app) that take time and can fail. No packet of a task is sent.
 //
-// Machines have their addresses on the loopback device, so the process needs a network namespace of its own.
+// Machines have their addresses on the loopback device, and mount volumes of a file server. So the process needs a
+// network namespace and a mount namespace of its own.
 package sim
 
 import (
@@ -31,9 +32,11 @@ import (
 
 // Machine is one computer. Its files and images outlast PowerOff. Its methods are for one goroutine.
 type Machine struct {
-	Name     string
-	Addr     netip.Addr
-	Dir      string // shared with the other machines
+	Name string
+	Addr netip.Addr
+	Dir  string // shared with the other machines
+	// Seed is a directory of this process. A task that mounts a part of it gets the machine's own copy of that part.
+	Seed     string
 	Registry *Registry
 	Log      *slog.Logger
 	// Switch joins the machines' public links. Without one, the machine holds no floating address, and has no LAN.
@@ -43,6 +46,7 @@ type Machine struct {
 	WireGuard atomic.Bool
 
 	node      *fleet.Node // nil: the machine is off
+	server    string      // of a copy: the original's Server
 	programs  *programs
 	leased    *leased
 	images    *images
@@ -82,6 +86,9 @@ func (m *Machine) Start() (err error) {
 	if err != nil {
 		return err
 	}
+	if err := m.programs.files.boot(); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithCancel(peer.WithOrigin(context.Background(), m.Addr))
 	ended := make(chan error, 1)
 	go func() { ended <- m.node.Run(ctx) }()
@@ -98,6 +105,7 @@ func (m *Machine) Start() (err error) {
 // assemble creates what outlasts PowerOff.
 func (m *Machine) assemble() {
 	m.programs = &programs{dir: m.DataDir() + "-tasks", dataDir: m.DataDir(), tasks: map[string]*task{}}
+	m.programs.files = &files{root: m.Root(), server: m.Server(), common: filepath.Dir(m.Server()), seed: m.Seed, volumes: map[string]volume.Volume{}}
 	m.leased = &leased{programs: m.programs, timers: map[chan struct{}]*time.Timer{}}
 	m.images = &images{node: m.Name, registry: m.Registry, programs: m.programs, held: map[string]held{}}
 	m.programs.images, m.ready = m.images, make(chan struct{})
@@ -111,6 +119,7 @@ func (m *Machine) equip(cfg *agent.Config) {
 	cfg.Origin = m.Addr
 	cfg.Ready = func() { m.ready <- struct{}{} }
 	cfg.Volumes = &volume.Store{Dir: filepath.Join(cfg.DataDir, "volumes")}
+	cfg.Files = m.programs.files.machine()
 	m.programs.boot(cfg.Runtime, cfg.Volumes)
 	cfg.Runtime, cfg.Images = m.leased, m.images
 	m.ports, m.proxy, m.devices = ingresstest.NewFake(), &proxy{socket: m.DataDir() + "-proxy.sock"}, newDevices(m.Addr, m.Switch)

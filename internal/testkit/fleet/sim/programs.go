@@ -26,6 +26,7 @@ type programs struct {
 	dir     string // has each task's own files
 	dataDir string // the agent's
 	images  *images
+	files   *files
 	volumes *volume.Store
 	events  chan runtime.Event
 
@@ -62,6 +63,7 @@ func (p *programs) powerOff() error {
 		p.change(s.ID, func(t *task) { t.status.Inferred = t.status.Inferred || t.status.State != runtime.Exited })
 		err = errors.Join(err, p.Halt(ctx, s.ID, "SIGKILL", 0), p.Runtime.Remove(ctx, s.ID))
 	}
+	p.files.powerOff()
 	return err
 }
 
@@ -214,16 +216,19 @@ func (p *programs) Release(ctx context.Context, id string) error {
 	if err := p.Stop(ctx, id, "SIGKILL", 0); err != nil {
 		return err
 	}
-	p.change(id, func(t *task) {
-		if !t.Keep {
-			t.digest, t.volumes = "", nil
+	if t, _ := p.get(id); !t.Keep {
+		if err := p.removeContainer(ctx, id); err != nil {
+			return err
 		}
-	})
+	}
 	return p.Runtime.Remove(ctx, id)
 }
 
 func (p *programs) Remove(ctx context.Context, id string) error {
 	if err := p.Release(ctx, id); err != nil {
+		return err
+	}
+	if err := p.removeContainer(ctx, id); err != nil {
 		return err
 	}
 	p.change(id, func(*task) { delete(p.tasks, id) })
