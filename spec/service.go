@@ -637,6 +637,8 @@ type Service struct {
 	Rules string `json:"rules,omitempty" level:"22"`
 	// Runs is set if the spec has a schedule. Nodes are not told of it, and it changes without Version.
 	Runs *Runs `json:"runs,omitempty" level:"28"`
+	// Restored is set while a job has no run, because a rollback has given it its spec. Like Runs, it changes without Version.
+	Restored bool `json:"restored,omitempty" level:"30"`
 }
 
 // Ingresses returns Ingress and MoreIngress, or nothing if the service has no Ingress.

@@ -194,6 +194,9 @@ type Task struct {
 	Docker string `json:"docker,omitempty" level:"10"`
 	// ByWorker is set of a container that its worker has made. On the default network, its names count only on its node.
 	ByWorker bool `json:"by_worker,omitempty" level:"24"`
+	// AsksFirst has the node start the program only once the managers have stored the state starting. If the task is
+	// lost before that, its program has never run.
+	AsksFirst bool `json:"asks_first,omitempty" level:"30"`
 }
 
 // ServiceName returns the name of the task's service, with which its own name begins; "" if it has none.

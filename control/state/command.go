@@ -185,6 +185,8 @@ type CreateService struct {
 	ID      string           `json:"id"`
 	Spec    spec.ServiceSpec `json:"spec"`
 	Created int64            `json:"created"` // Unix milliseconds
+	// Restore is as of UpdateService.
+	Restore bool `json:"restore,omitempty" level:"30"`
 }
 
 // UpdateService changes a service: its whole spec, or its count of replicas.
@@ -201,6 +203,8 @@ type UpdateService struct {
 	Rebalance bool `json:"rebalance,omitempty" level:"2"`
 	// Run, instead of all else, begins a run of a job.
 	Run bool `json:"run,omitempty" level:"28"`
+	// Restore says that Spec is a former one. A job then gets it without a run.
+	Restore bool `json:"restore,omitempty" level:"30"`
 	// ByLoad lets Rebalance move a service's only replica to a node with fewer tasks.
 	ByLoad bool `json:"by_load,omitempty" level:"25"`
 	// KeepPreviousSize keeps a scale out of the spec that an unfinished update rolls back to.

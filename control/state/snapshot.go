@@ -69,6 +69,7 @@ type serviceSnapshot struct {
 	Removed   bool         `json:"removed,omitempty"`
 	Rev       uint64       `json:"rev"`
 	PrevRev   uint64       `json:"prev_rev,omitempty" level:"2"`
+	Past      jobPast      `json:"job_past,omitzero" level:"30"`
 	FailsOver bool         `json:"fails_over,omitempty" level:"8"`
 }
 
@@ -127,7 +128,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	if err == nil {
 		parts, err = fillList(parts, "services", slices.Sorted(maps.Keys(s.services)), func(id string) any {
 			v := s.services[id]
-			return &serviceSnapshot{v.Service, v.removed, v.rev, v.prevRev, v.failsOver}
+			return &serviceSnapshot{v.Service, v.removed, v.rev, v.prevRev, v.past, v.failsOver}
 		})
 	}
 	if err == nil {

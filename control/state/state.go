@@ -101,6 +101,7 @@ type service struct {
 	prevRev uint64  // rev of Previous
 	tasks   []*task // by slot, then age
 	stirred uint64  // index of the last change to it or its tasks
+	past    jobPast
 	// failsOver: it was stored before levels.Volumes, and nobody has set OnMissingVolume since.
 	failsOver bool
 	isCanary  bool // it is the copy that newVersion returns

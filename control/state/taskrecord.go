@@ -29,13 +29,14 @@ type taskRecord struct {
 	Unready       string
 	Docker        string
 	ByWorker      bool
+	AsksFirst     bool
 }
 
 func recordOf(t spec.Task) taskRecord {
 	return taskRecord{ID: t.ID, Name: t.Name, Service: t.Service, Node: t.Node, Slot: t.Slot, Spec: new(t.Spec),
 		Attachments: t.Attachments, Ports: t.Ports, Desired: t.Desired, Status: t.Status, Version: t.Version,
 		Created: t.Created, NotBefore: t.NotBefore, Attempt: t.Attempt, ListenWithin: t.ListenWithin, Run: t.Run,
-		Stopping: t.Stopping, Unready: t.Unready, Docker: t.Docker, ByWorker: t.ByWorker}
+		Stopping: t.Stopping, Unready: t.Unready, Docker: t.Docker, ByWorker: t.ByWorker, AsksFirst: t.AsksFirst}
 }
 
 // whole is the inverse of recordOf.
@@ -43,7 +44,7 @@ func (t *taskRecord) whole() spec.Task {
 	return spec.Task{ID: t.ID, Name: t.Name, Service: t.Service, Node: t.Node, Slot: t.Slot, Spec: *t.Spec,
 		Attachments: t.Attachments, Ports: t.Ports, Desired: t.Desired, Status: t.Status, Version: t.Version,
 		Created: t.Created, NotBefore: t.NotBefore, Attempt: t.Attempt, ListenWithin: t.ListenWithin, Run: t.Run,
-		Stopping: t.Stopping, Unready: t.Unready, Docker: t.Docker, ByWorker: t.ByWorker}
+		Stopping: t.Stopping, Unready: t.Unready, Docker: t.Docker, ByWorker: t.ByWorker, AsksFirst: t.AsksFirst}
 }
 
 // changeSpec gives the task a copy of its Spec that change has edited. The copy has the same slices and maps.

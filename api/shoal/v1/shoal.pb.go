@@ -4701,6 +4701,7 @@ type Service struct {
 	NextRunMs     int64    `protobuf:"varint,171,opt,name=next_run_ms,json=nextRunMs,proto3" json:"next_run_ms,omitempty"`       // 0: the job is paused
 	OverrunMs     int64    `protobuf:"varint,172,opt,name=overrun_ms,json=overrunMs,proto3" json:"overrun_ms,omitempty"`         // a time of the schedule that the present run has outlasted; 0: none
 	ScheduleZone  string   `protobuf:"bytes,173,opt,name=schedule_zone,json=scheduleZone,proto3" json:"schedule_zone,omitempty"` // the time zone in force
+	Restored      bool     `protobuf:"varint,174,opt,name=restored,proto3" json:"restored,omitempty"`                            // a rollback has restored this job, which has no run until it is changed or run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4957,6 +4958,13 @@ func (x *Service) GetScheduleZone() string {
 		return x.ScheduleZone
 	}
 	return ""
+}
+
+func (x *Service) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
 }
 
 // NameScope says who resolves a service's names, and which names its tasks prefer (spec.NameScope).
@@ -5582,6 +5590,7 @@ type Task struct {
 	Docker         string                 `protobuf:"bytes,23,opt,name=docker,proto3" json:"docker,omitempty"`                                          // JSON: the container as a client of Docker's API posted it; empty: none did
 	ByWorker       bool                   `protobuf:"varint,170,opt,name=by_worker,json=byWorker,proto3" json:"by_worker,omitempty"`                    // its worker has made it
 	Held           string                 `protobuf:"bytes,180,opt,name=held,proto3" json:"held,omitempty"`                                             // told by the leader: why the managers don't replace it yet, and when they will
+	AsksFirst      bool                   `protobuf:"varint,181,opt,name=asks_first,json=asksFirst,proto3" json:"asks_first,omitempty"`                 // its node starts the program only once the managers have stored the state starting
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -5796,6 +5805,13 @@ func (x *Task) GetHeld() string {
 		return x.Held
 	}
 	return ""
+}
+
+func (x *Task) GetAsksFirst() bool {
+	if x != nil {
+		return x.AsksFirst
+	}
+	return false
 }
 
 // CutOff says why a ready node gets replicas only if no other fits.
@@ -11341,7 +11357,8 @@ func (x *Event) GetCause() *Cause {
 type CreateServiceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *ServiceSpec           `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"` // empty: one is made up
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`              // empty: one is made up
+	Restore       bool                   `protobuf:"varint,171,opt,name=restore,proto3" json:"restore,omitempty"` // as of UpdateServiceRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11388,6 +11405,13 @@ func (x *CreateServiceRequest) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *CreateServiceRequest) GetRestore() bool {
+	if x != nil {
+		return x.Restore
+	}
+	return false
 }
 
 type CreateServiceResponse struct {
@@ -11449,6 +11473,7 @@ type UpdateServiceRequest struct {
 	RoutesFrom    []string               `protobuf:"bytes,7,rep,name=routes_from,json=routesFrom,proto3" json:"routes_from,omitempty"` // services that lose the routes of spec in the same step
 	Rules         string                 `protobuf:"bytes,8,opt,name=rules,proto3" json:"rules,omitempty"`                             // instead of all else: current or kept, see Service.rules
 	Run           bool                   `protobuf:"varint,170,opt,name=run,proto3" json:"run,omitempty"`                              // instead of all else: run the job now
+	Restore       bool                   `protobuf:"varint,171,opt,name=restore,proto3" json:"restore,omitempty"`                      // spec is a former one, so a job gets it without a run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11556,6 +11581,13 @@ func (x *UpdateServiceRequest) GetRules() string {
 func (x *UpdateServiceRequest) GetRun() bool {
 	if x != nil {
 		return x.Run
+	}
+	return false
+}
+
+func (x *UpdateServiceRequest) GetRestore() bool {
+	if x != nil {
+		return x.Restore
 	}
 	return false
 }
@@ -26837,13 +26869,14 @@ func (x *CheckEndpointsRequest_Claim) GetNotByWorker() bool {
 	return false
 }
 
-// Queued are the replicas of a service that leave a drained node in turn, without a volume.
+// Queued are the tasks of a service that keep a drained node from being switched off.
 type ListVolumesResponse_Queued struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"` // name
+	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"` // name; empty: a task of no service
 	Replicas      int32                  `protobuf:"varint,2,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	WaitsFor      string                 `protobuf:"bytes,3,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"` // as of VolumeMove
-	Stalled       bool                   `protobuf:"varint,4,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	WaitsFor      string                 `protobuf:"bytes,3,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`        // a sentence on the task that matters most
+	Stalled       bool                   `protobuf:"varint,4,opt,name=stalled,proto3" json:"stalled,omitempty"`                         // the wait doesn't end by itself
+	PatienceMs    int64                  `protobuf:"varint,5,opt,name=patience_ms,json=patienceMs,proto3" json:"patience_ms,omitempty"` // how long the service's settings let one step take
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -26904,6 +26937,13 @@ func (x *ListVolumesResponse_Queued) GetStalled() bool {
 		return x.Stalled
 	}
 	return false
+}
+
+func (x *ListVolumesResponse_Queued) GetPatienceMs() int64 {
+	if x != nil {
+		return x.PatienceMs
+	}
+	return 0
 }
 
 // Drained is what a drain does to a replica that writes to a volume of the node.
@@ -29206,7 +29246,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05cause\x18\x06 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\"6\n" +
 	"\x04VIPs\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
-	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xd9\b\n" +
+	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xf6\b\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x04spec\x18\x02 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\"\n" +
@@ -29245,7 +29285,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vnext_run_ms\x18\xab\x01 \x01(\x03R\tnextRunMs\x12\x1e\n" +
 	"\n" +
 	"overrun_ms\x18\xac\x01 \x01(\x03R\toverrunMs\x12$\n" +
-	"\rschedule_zone\x18\xad\x01 \x01(\tR\fscheduleZone\"\xa5\x01\n" +
+	"\rschedule_zone\x18\xad\x01 \x01(\tR\fscheduleZone\x12\x1b\n" +
+	"\brestored\x18\xae\x01 \x01(\bR\brestored\"\xa5\x01\n" +
 	"\tNameScope\x12\x14\n" +
 	"\x05stack\x18\x01 \x01(\tR\x05stack\x125\n" +
 	"\aprivate\x18\x02 \x03(\v2\x1b.shoal.v1.NameScope.PrivateR\aprivate\x12\x12\n" +
@@ -29305,7 +29346,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bStopping\x12\x16\n" +
 	"\x06signal\x18\x01 \x01(\tR\x06signal\x12\x1e\n" +
 	"\bgrace_ns\x18\x02 \x01(\x03H\x00R\agraceNs\x88\x01\x01B\v\n" +
-	"\t_grace_ns\"\xb1\x06\n" +
+	"\t_grace_ns\"\xd1\x06\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -29335,7 +29376,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\afinding\x18\x16 \x01(\v2\x11.shoal.v1.FindingR\afinding\x12\x16\n" +
 	"\x06docker\x18\x17 \x01(\tR\x06docker\x12\x1c\n" +
 	"\tby_worker\x18\xaa\x01 \x01(\bR\bbyWorker\x12\x13\n" +
-	"\x04held\x18\xb4\x01 \x01(\tR\x04held\"\x82\x01\n" +
+	"\x04held\x18\xb4\x01 \x01(\tR\x04held\x12\x1e\n" +
+	"\n" +
+	"asks_first\x18\xb5\x01 \x01(\bR\tasksFirst\"\x82\x01\n" +
 	"\x06CutOff\x12\x19\n" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12%\n" +
 	"\x05cause\x18\x02 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12\x1a\n" +
@@ -29815,12 +29858,13 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05cause\x18\b \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Q\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"l\n" +
 	"\x14CreateServiceRequest\x12)\n" +
 	"\x04spec\x18\x01 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"D\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x19\n" +
+	"\arestore\x18\xab\x01 \x01(\bR\arestore\"D\n" +
 	"\x15CreateServiceResponse\x12+\n" +
-	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"\xea\x02\n" +
+	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"\x85\x03\n" +
 	"\x14UpdateServiceRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12)\n" +
@@ -29833,7 +29877,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vroutes_from\x18\a \x03(\tR\n" +
 	"routesFrom\x12\x14\n" +
 	"\x05rules\x18\b \x01(\tR\x05rules\x12\x11\n" +
-	"\x03run\x18\xaa\x01 \x01(\bR\x03runB\v\n" +
+	"\x03run\x18\xaa\x01 \x01(\bR\x03run\x12\x19\n" +
+	"\arestore\x18\xab\x01 \x01(\bR\arestoreB\v\n" +
 	"\t_replicas\"D\n" +
 	"\x15UpdateServiceResponse\x12+\n" +
 	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\")\n" +
@@ -30355,19 +30400,21 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04slot\x18\a \x01(\x05R\x04slot\"B\n" +
 	"\x12ListVolumesRequest\x12\x16\n" +
 	"\x06copies\x18\x01 \x01(\bR\x06copies\x12\x14\n" +
-	"\x05drain\x18\x02 \x01(\tR\x05drain\"\xba\x04\n" +
+	"\x05drain\x18\x02 \x01(\tR\x05drain\"\xdc\x04\n" +
 	"\x13ListVolumesResponse\x12,\n" +
 	"\x06copies\x18\x01 \x03(\v2\x14.shoal.v1.VolumeCopyR\x06copies\x12*\n" +
 	"\x05moves\x18\x02 \x03(\v2\x14.shoal.v1.VolumeMoveR\x05moves\x123\n" +
 	"\bwarnings\x18\x03 \x03(\v2\x17.shoal.v1.VolumeWarningR\bwarnings\x12?\n" +
 	"\adrained\x18\x04 \x03(\v2%.shoal.v1.ListVolumesResponse.DrainedR\adrained\x12\x18\n" +
 	"\atracked\x18\x05 \x01(\bR\atracked\x12<\n" +
-	"\x06queued\x18\x06 \x03(\v2$.shoal.v1.ListVolumesResponse.QueuedR\x06queued\x1au\n" +
+	"\x06queued\x18\x06 \x03(\v2$.shoal.v1.ListVolumesResponse.QueuedR\x06queued\x1a\x96\x01\n" +
 	"\x06Queued\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x1a\n" +
 	"\breplicas\x18\x02 \x01(\x05R\breplicas\x12\x1b\n" +
 	"\twaits_for\x18\x03 \x01(\tR\bwaitsFor\x12\x18\n" +
-	"\astalled\x18\x04 \x01(\bR\astalled\x1a\x83\x01\n" +
+	"\astalled\x18\x04 \x01(\bR\astalled\x12\x1f\n" +
+	"\vpatience_ms\x18\x05 \x01(\x03R\n" +
+	"patienceMs\x1a\x83\x01\n" +
 	"\aDrained\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
