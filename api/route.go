@@ -37,10 +37,10 @@ func ToRoutes(in []*shoalv1.Route) (out []spec.Route, _ error) {
 
 // Proxy returns the proxy's settings as on the wire, or nil for the defaults.
 func Proxy(p spec.Proxy) *shoalv1.Proxy {
-	if len(p.Constraints)+len(p.Trusted) == 0 && !p.ProxyProtocol && !p.AccessLog {
+	if len(p.Constraints)+len(p.Trusted)+len(p.Closed) == 0 && !p.ProxyProtocol && !p.AccessLog {
 		return nil
 	}
-	out := &shoalv1.Proxy{Constraints: p.Constraints, AccessLog: p.AccessLog, ProxyProtocol: p.ProxyProtocol}
+	out := &shoalv1.Proxy{Constraints: p.Constraints, AccessLog: p.AccessLog, ProxyProtocol: p.ProxyProtocol, Closed: ClosedPaths(p.Closed)}
 	for _, x := range p.Trusted {
 		out.Trusted = append(out.Trusted, x.String())
 	}
@@ -53,6 +53,23 @@ func ToProxy(p *shoalv1.Proxy) spec.Proxy {
 	for _, text := range p.GetTrusted() {
 		x, _ := netip.ParsePrefix(text) // Validate refuses the zero value
 		out.Trusted = append(out.Trusted, x)
+	}
+	out.Closed = ToClosedPaths(p.GetClosed())
+	return out
+}
+
+// ClosedPaths returns closed paths as on the wire.
+func ClosedPaths(in []spec.ClosedPath) (out []*shoalv1.ClosedPath) {
+	for _, c := range in {
+		out = append(out, &shoalv1.ClosedPath{Host: c.Host, Path: c.Path, Match: c.Match, Http: c.HTTP, Guards: c.Guards})
+	}
+	return out
+}
+
+// ToClosedPaths is the inverse of ClosedPaths.
+func ToClosedPaths(in []*shoalv1.ClosedPath) (out []spec.ClosedPath) {
+	for _, c := range in {
+		out = append(out, spec.ClosedPath{Host: c.GetHost(), Path: c.GetPath(), Match: c.GetMatch(), HTTP: c.GetHttp(), Guards: c.GetGuards()})
 	}
 	return out
 }

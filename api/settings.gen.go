@@ -422,6 +422,7 @@ func plainRoute(in *spec.Route) *shoalv1.Route {
 		Issuer:    in.Issuer,
 		Challenge: in.Challenge,
 		Options:   in.Options,
+		Without:   in.Without,
 	}
 }
 
@@ -436,6 +437,7 @@ func toPlainRoute(in *shoalv1.Route) spec.Route {
 		Issuer:    in.GetIssuer(),
 		Challenge: in.GetChallenge(),
 		Options:   in.GetOptions(),
+		Without:   in.GetWithout(),
 	}
 }
 

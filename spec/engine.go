@@ -41,7 +41,7 @@ type RemoteChange struct {
 // AskedNetwork is what a client of Docker's API or a stack file has asked for, where Shoal does otherwise. Docker's API
 // shows it, because tools replace a network that differs from their request.
 type AskedNetwork struct {
-	// Attachable: workers may create containers on it. Other containers attach in any case, unless the network is Unattachable.
+	// Attachable: workers may put containers on it.
 	Attachable bool              `json:"attachable,omitempty" level:"24"`
 	Options    map[string]string `json:"options,omitempty" level:"24"` // also those without effect
 	// BareSubnets are the subnets of a bridge that were given without a gateway.

@@ -80,7 +80,7 @@ type Network struct {
 	Created     int64             `json:"created"` // Unix milliseconds, set by the proposer
 	// Policy is PolicyDeny if only connections that a rule allows may pass.
 	Policy string `json:"policy,omitempty" level:"6"`
-	// Unattachable is set if workers can't attach containers of other programs.
+	// Unattachable is set if workers can't put containers on it. See also [Network.Attachable].
 	Unattachable bool `json:"unattachable,omitempty" level:"7"`
 	// Configs are those of a config-only network, by node ID. They are replaced, never changed. Its driver is DriverNull.
 	Configs map[string]NetworkConfig `json:"configs,omitempty" level:"19"`
@@ -92,6 +92,12 @@ type Network struct {
 	Asked *AskedNetwork `json:"asked,omitempty" level:"24"`
 	// ByWorker is set of a bridge that its worker has made. Other nodes find it only by its ID.
 	ByWorker bool `json:"by_worker,omitempty" level:"24"`
+}
+
+// Attachable reports whether workers may put containers on an overlay network. One of Docker's API or of a stack file has
+// to ask for that.
+func (n Network) Attachable() bool {
+	return !n.Unattachable && (n.Asked == nil || n.Asked.Attachable)
 }
 
 // Clone returns a deep copy.

@@ -29,7 +29,22 @@ type Proxy struct {
 	Trusted []netip.Prefix `json:"trusted,omitempty" level:"17"`
 	// ProxyProtocol lets these proxies begin a connection with a header of the PROXY protocol.
 	ProxyProtocol bool `json:"proxy_protocol,omitempty" level:"17"`
+	// Closed is sorted by name. The managers set it, and replace it as a whole.
+	Closed []ClosedPath `json:"closed,omitempty" level:"30"`
 }
+
+// ClosedPath is the path of a removed route with guards. The proxy answers it with 404, because a route without these
+// guards would get its requests.
+type ClosedPath struct {
+	Host   string `json:"host,omitempty" level:"30"`
+	Path   string `json:"path,omitempty" level:"30"`
+	Match  string `json:"match,omitempty" level:"30"` // that option of the removed route
+	HTTP   bool   `json:"http,omitempty" level:"30"`
+	Guards string `json:"guards,omitempty" level:"30"` // their names, separated by commas
+}
+
+// Name returns the name of the removed route.
+func (c ClosedPath) Name() string { return c.Host + c.Path }
 
 // RunsOn reports whether a node runs the proxy while the cluster has routes.
 func (p Proxy) RunsOn(n Node) bool {

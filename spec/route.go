@@ -59,6 +59,8 @@ type Route struct {
 	Challenge string `json:"challenge,omitempty" level:"17"`
 	// Options has all other options, separated by commas, in the spelling of Canonical.
 	Options string `json:"options,omitempty" level:"17"`
+	// Without names the guards that the route lacks on purpose, sorted and separated by commas. Only managers read it.
+	Without string `json:"without,omitempty" level:"30"`
 }
 
 // NeedsLevel returns the feature level that the route's host and its options need.

@@ -35,6 +35,7 @@ type Command struct {
 	InitCluster   *InitCluster   `json:"init_cluster,omitempty"`
 	CreateNetwork *CreateNetwork `json:"create_network,omitempty"`
 	RemoveNetwork *RemoveNetwork `json:"remove_network,omitempty"`
+	UpdateNetwork *UpdateNetwork `json:"update_network,omitempty" level:"30"`
 
 	ConnectNetwork    *ConnectNetwork    `json:"connect_network,omitempty"`
 	DisconnectNetwork *DisconnectNetwork `json:"disconnect_network,omitempty"`

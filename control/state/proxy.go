@@ -75,8 +75,9 @@ func (s *State) updateProxy(c *UpdateProxy) Result {
 		}
 	}
 	otherIssuer := c.Settings.Issuer != s.proxy.Issuer
+	closed := s.proxy.Proxy.Closed
 	s.proxy, s.changed = c.Settings, s.index
-	s.proxy.Version = s.index
+	s.proxy.Version, s.proxy.Proxy.Closed = s.index, closed
 	if otherIssuer {
 		hosts, _ := s.HostsSince(0)
 		for _, name := range hosts {

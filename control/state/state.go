@@ -554,6 +554,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.createNetwork(c.CreateNetwork)
 	case c.RemoveNetwork != nil:
 		return s.removeDespiteLost(c.RemoveNetwork)
+	case c.UpdateNetwork != nil:
+		return s.updateNetwork(c.UpdateNetwork)
 	case c.ConnectNetwork != nil:
 		return s.connectNetwork(c.ConnectNetwork)
 	case c.DisconnectNetwork != nil:

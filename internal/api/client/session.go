@@ -173,6 +173,8 @@ func settled(req proto.Message) (made proto.Message, code connect.Code) {
 		if spec.IsID(r.Ref) {
 			return &shoalv1.RemoveNetworkResponse{}, connect.CodeNotFound
 		}
+	case *shoalv1.UpdateNetworkRequest:
+		return &shoalv1.UpdateNetworkResponse{}, 0
 	case *shoalv1.EncryptNetworkRequest:
 		if spec.IsID(r.GetRef()) {
 			return &shoalv1.EncryptNetworkResponse{}, 0

@@ -16,6 +16,7 @@ const (
 	ControlCreateNetworkProcedure     = "/shoal.v1.Control/CreateNetwork"
 	ControlListNetworksProcedure      = "/shoal.v1.Control/ListNetworks"
 	ControlRemoveNetworkProcedure     = "/shoal.v1.Control/RemoveNetwork"
+	ControlUpdateNetworkProcedure     = "/shoal.v1.Control/UpdateNetwork"
 	ControlEncryptNetworkProcedure    = "/shoal.v1.Control/EncryptNetwork"
 	ControlConnectNetworkProcedure    = "/shoal.v1.Control/ConnectNetwork"
 	ControlDisconnectNetworkProcedure = "/shoal.v1.Control/DisconnectNetwork"
@@ -111,6 +112,8 @@ type ControlClient interface {
 	CreateNetwork(ctx context.Context, req *shoalv1.CreateNetworkRequest) (*shoalv1.CreateNetworkResponse, error)
 	ListNetworks(ctx context.Context, req *shoalv1.ListNetworksRequest) (*shoalv1.ListNetworksResponse, error)
 	RemoveNetwork(ctx context.Context, req *shoalv1.RemoveNetworkRequest) (*shoalv1.RemoveNetworkResponse, error)
+	// UpdateNetwork opens an overlay network to the containers of workers, or closes it.
+	UpdateNetwork(ctx context.Context, req *shoalv1.UpdateNetworkRequest) (*shoalv1.UpdateNetworkResponse, error)
 	// EncryptNetwork begins to turn encryption on. ListNetworks tells how far the nodes are.
 	EncryptNetwork(ctx context.Context, req *shoalv1.EncryptNetworkRequest) (*shoalv1.EncryptNetworkResponse, error)
 	ConnectNetwork(ctx context.Context, req *shoalv1.ConnectNetworkRequest) (*shoalv1.ConnectNetworkResponse, error)
@@ -266,6 +269,10 @@ func (c *callerOfControl) ListNetworks(ctx context.Context, req *shoalv1.ListNet
 
 func (c *callerOfControl) RemoveNetwork(ctx context.Context, req *shoalv1.RemoveNetworkRequest) (*shoalv1.RemoveNetworkResponse, error) {
 	return as[*shoalv1.RemoveNetworkResponse](c.c.unary(ctx, "RemoveNetwork", req))
+}
+
+func (c *callerOfControl) UpdateNetwork(ctx context.Context, req *shoalv1.UpdateNetworkRequest) (*shoalv1.UpdateNetworkResponse, error) {
+	return as[*shoalv1.UpdateNetworkResponse](c.c.unary(ctx, "UpdateNetwork", req))
 }
 
 func (c *callerOfControl) EncryptNetwork(ctx context.Context, req *shoalv1.EncryptNetworkRequest) (*shoalv1.EncryptNetworkResponse, error) {
@@ -625,6 +632,7 @@ type ControlHandler interface {
 	CreateNetwork(context.Context, *shoalv1.CreateNetworkRequest) (*shoalv1.CreateNetworkResponse, error)
 	ListNetworks(context.Context, *shoalv1.ListNetworksRequest) (*shoalv1.ListNetworksResponse, error)
 	RemoveNetwork(context.Context, *shoalv1.RemoveNetworkRequest) (*shoalv1.RemoveNetworkResponse, error)
+	UpdateNetwork(context.Context, *shoalv1.UpdateNetworkRequest) (*shoalv1.UpdateNetworkResponse, error)
 	EncryptNetwork(context.Context, *shoalv1.EncryptNetworkRequest) (*shoalv1.EncryptNetworkResponse, error)
 	ConnectNetwork(context.Context, *shoalv1.ConnectNetworkRequest) (*shoalv1.ConnectNetworkResponse, error)
 	DisconnectNetwork(context.Context, *shoalv1.DisconnectNetworkRequest) (*shoalv1.DisconnectNetworkResponse, error)
@@ -721,6 +729,7 @@ func NewControlHandler(h ControlHandler, options ...connect.HandlerOption) (stri
 	serveUnary(s, "CreateNetwork", h.CreateNetwork)
 	serveUnary(s, "ListNetworks", h.ListNetworks)
 	serveUnary(s, "RemoveNetwork", h.RemoveNetwork)
+	serveUnary(s, "UpdateNetwork", h.UpdateNetwork)
 	serveUnary(s, "EncryptNetwork", h.EncryptNetwork)
 	serveUnary(s, "ConnectNetwork", h.ConnectNetwork)
 	serveUnary(s, "DisconnectNetwork", h.DisconnectNetwork)
@@ -825,6 +834,10 @@ func (UnimplementedControlHandler) ListNetworks(context.Context, *shoalv1.ListNe
 
 func (UnimplementedControlHandler) RemoveNetwork(context.Context, *shoalv1.RemoveNetworkRequest) (*shoalv1.RemoveNetworkResponse, error) {
 	return nil, unimplemented("shoal.v1.Control.RemoveNetwork")
+}
+
+func (UnimplementedControlHandler) UpdateNetwork(context.Context, *shoalv1.UpdateNetworkRequest) (*shoalv1.UpdateNetworkResponse, error) {
+	return nil, unimplemented("shoal.v1.Control.UpdateNetwork")
 }
 
 func (UnimplementedControlHandler) EncryptNetwork(context.Context, *shoalv1.EncryptNetworkRequest) (*shoalv1.EncryptNetworkResponse, error) {

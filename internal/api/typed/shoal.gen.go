@@ -16,6 +16,8 @@ type ControlClient interface {
 	CreateNetwork(ctx context.Context, req *connect.Request[shoalv1.CreateNetworkRequest]) (*connect.Response[shoalv1.CreateNetworkResponse], error)
 	ListNetworks(ctx context.Context, req *connect.Request[shoalv1.ListNetworksRequest]) (*connect.Response[shoalv1.ListNetworksResponse], error)
 	RemoveNetwork(ctx context.Context, req *connect.Request[shoalv1.RemoveNetworkRequest]) (*connect.Response[shoalv1.RemoveNetworkResponse], error)
+	// UpdateNetwork opens an overlay network to the containers of workers, or closes it.
+	UpdateNetwork(ctx context.Context, req *connect.Request[shoalv1.UpdateNetworkRequest]) (*connect.Response[shoalv1.UpdateNetworkResponse], error)
 	// EncryptNetwork begins to turn encryption on. ListNetworks tells how far the nodes are.
 	EncryptNetwork(ctx context.Context, req *connect.Request[shoalv1.EncryptNetworkRequest]) (*connect.Response[shoalv1.EncryptNetworkResponse], error)
 	ConnectNetwork(ctx context.Context, req *connect.Request[shoalv1.ConnectNetworkRequest]) (*connect.Response[shoalv1.ConnectNetworkResponse], error)
@@ -189,6 +191,16 @@ func (c *typedControl) ListNetworks(ctx context.Context, req *connect.Request[sh
 func (c *typedControl) RemoveNetwork(ctx context.Context, req *connect.Request[shoalv1.RemoveNetworkRequest]) (*connect.Response[shoalv1.RemoveNetworkResponse], error) {
 	resp := &connect.Response[shoalv1.RemoveNetworkResponse]{}
 	msg, err := c.to.RemoveNetwork(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
+}
+
+func (c *typedControl) UpdateNetwork(ctx context.Context, req *connect.Request[shoalv1.UpdateNetworkRequest]) (*connect.Response[shoalv1.UpdateNetworkResponse], error) {
+	resp := &connect.Response[shoalv1.UpdateNetworkResponse]{}
+	msg, err := c.to.UpdateNetwork(sending(ctx, req, resp), req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -1103,6 +1115,15 @@ func (c *plainControl) ListNetworks(ctx context.Context, msg *shoalv1.ListNetwor
 func (c *plainControl) RemoveNetwork(ctx context.Context, msg *shoalv1.RemoveNetworkRequest) (*shoalv1.RemoveNetworkResponse, error) {
 	req := &connect.Request[shoalv1.RemoveNetworkRequest]{Msg: msg}
 	resp, err := c.to.RemoveNetwork(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
+}
+
+func (c *plainControl) UpdateNetwork(ctx context.Context, msg *shoalv1.UpdateNetworkRequest) (*shoalv1.UpdateNetworkResponse, error) {
+	req := &connect.Request[shoalv1.UpdateNetworkRequest]{Msg: msg}
+	resp, err := c.to.UpdateNetwork(moveHeaders(ctx, req), req)
 	if resp == nil {
 		return nil, err
 	}

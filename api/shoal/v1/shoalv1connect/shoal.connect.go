@@ -56,6 +56,8 @@ const (
 	ControlListNetworksProcedure = "/shoal.v1.Control/ListNetworks"
 	// ControlRemoveNetworkProcedure is the fully-qualified name of the Control's RemoveNetwork RPC.
 	ControlRemoveNetworkProcedure = "/shoal.v1.Control/RemoveNetwork"
+	// ControlUpdateNetworkProcedure is the fully-qualified name of the Control's UpdateNetwork RPC.
+	ControlUpdateNetworkProcedure = "/shoal.v1.Control/UpdateNetwork"
 	// ControlEncryptNetworkProcedure is the fully-qualified name of the Control's EncryptNetwork RPC.
 	ControlEncryptNetworkProcedure = "/shoal.v1.Control/EncryptNetwork"
 	// ControlConnectNetworkProcedure is the fully-qualified name of the Control's ConnectNetwork RPC.
@@ -383,6 +385,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+ControlRemoveNetworkProcedure,
 			connect.WithSchema(controlMethods.ByName("RemoveNetwork")),
+			connect.WithClientOptions(opts...),
+		),
+		updateNetwork: connect.NewClient[v1.UpdateNetworkRequest, v1.UpdateNetworkResponse](
+			httpClient,
+			baseURL+ControlUpdateNetworkProcedure,
+			connect.WithSchema(controlMethods.ByName("UpdateNetwork")),
 			connect.WithClientOptions(opts...),
 		),
 		encryptNetwork: connect.NewClient[v1.EncryptNetworkRequest, v1.EncryptNetworkResponse](
@@ -921,6 +929,7 @@ type controlClient struct {
 	createNetwork     *connect.Client[v1.CreateNetworkRequest, v1.CreateNetworkResponse]
 	listNetworks      *connect.Client[v1.ListNetworksRequest, v1.ListNetworksResponse]
 	removeNetwork     *connect.Client[v1.RemoveNetworkRequest, v1.RemoveNetworkResponse]
+	updateNetwork     *connect.Client[v1.UpdateNetworkRequest, v1.UpdateNetworkResponse]
 	encryptNetwork    *connect.Client[v1.EncryptNetworkRequest, v1.EncryptNetworkResponse]
 	connectNetwork    *connect.Client[v1.ConnectNetworkRequest, v1.ConnectNetworkResponse]
 	disconnectNetwork *connect.Client[v1.DisconnectNetworkRequest, v1.DisconnectNetworkResponse]
@@ -1024,6 +1033,11 @@ func (c *controlClient) ListNetworks(ctx context.Context, req *connect.Request[v
 // RemoveNetwork calls shoal.v1.Control.RemoveNetwork.
 func (c *controlClient) RemoveNetwork(ctx context.Context, req *connect.Request[v1.RemoveNetworkRequest]) (*connect.Response[v1.RemoveNetworkResponse], error) {
 	return c.removeNetwork.CallUnary(ctx, req)
+}
+
+// UpdateNetwork calls shoal.v1.Control.UpdateNetwork.
+func (c *controlClient) UpdateNetwork(ctx context.Context, req *connect.Request[v1.UpdateNetworkRequest]) (*connect.Response[v1.UpdateNetworkResponse], error) {
+	return c.updateNetwork.CallUnary(ctx, req)
 }
 
 // EncryptNetwork calls shoal.v1.Control.EncryptNetwork.
@@ -1471,6 +1485,8 @@ type ControlHandler interface {
 	CreateNetwork(context.Context, *connect.Request[v1.CreateNetworkRequest]) (*connect.Response[v1.CreateNetworkResponse], error)
 	ListNetworks(context.Context, *connect.Request[v1.ListNetworksRequest]) (*connect.Response[v1.ListNetworksResponse], error)
 	RemoveNetwork(context.Context, *connect.Request[v1.RemoveNetworkRequest]) (*connect.Response[v1.RemoveNetworkResponse], error)
+	// UpdateNetwork opens an overlay network to the containers of workers, or closes it.
+	UpdateNetwork(context.Context, *connect.Request[v1.UpdateNetworkRequest]) (*connect.Response[v1.UpdateNetworkResponse], error)
 	// EncryptNetwork begins to turn encryption on. ListNetworks tells how far the nodes are.
 	EncryptNetwork(context.Context, *connect.Request[v1.EncryptNetworkRequest]) (*connect.Response[v1.EncryptNetworkResponse], error)
 	ConnectNetwork(context.Context, *connect.Request[v1.ConnectNetworkRequest]) (*connect.Response[v1.ConnectNetworkResponse], error)
@@ -1632,6 +1648,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		ControlRemoveNetworkProcedure,
 		svc.RemoveNetwork,
 		connect.WithSchema(controlMethods.ByName("RemoveNetwork")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlUpdateNetworkHandler := connect.NewUnaryHandler(
+		ControlUpdateNetworkProcedure,
+		svc.UpdateNetwork,
+		connect.WithSchema(controlMethods.ByName("UpdateNetwork")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlEncryptNetworkHandler := connect.NewUnaryHandler(
@@ -2170,6 +2192,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlListNetworksHandler.ServeHTTP(w, r)
 		case ControlRemoveNetworkProcedure:
 			controlRemoveNetworkHandler.ServeHTTP(w, r)
+		case ControlUpdateNetworkProcedure:
+			controlUpdateNetworkHandler.ServeHTTP(w, r)
 		case ControlEncryptNetworkProcedure:
 			controlEncryptNetworkHandler.ServeHTTP(w, r)
 		case ControlConnectNetworkProcedure:
@@ -2365,6 +2389,10 @@ func (UnimplementedControlHandler) ListNetworks(context.Context, *connect.Reques
 
 func (UnimplementedControlHandler) RemoveNetwork(context.Context, *connect.Request[v1.RemoveNetworkRequest]) (*connect.Response[v1.RemoveNetworkResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RemoveNetwork is not implemented"))
+}
+
+func (UnimplementedControlHandler) UpdateNetwork(context.Context, *connect.Request[v1.UpdateNetworkRequest]) (*connect.Response[v1.UpdateNetworkResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.UpdateNetwork is not implemented"))
 }
 
 func (UnimplementedControlHandler) EncryptNetwork(context.Context, *connect.Request[v1.EncryptNetworkRequest]) (*connect.Response[v1.EncryptNetworkResponse], error) {

@@ -163,6 +163,8 @@ func detailOf(request any) string {
 		return r.Name
 	case *shoalv1.SetAutolockRequest:
 		return fmt.Sprint("autolock=", r.On)
+	case *shoalv1.UpdateNetworkRequest:
+		return fmt.Sprint("attachable=", r.GetAttachable())
 	case *shoalv1.EncryptNetworkRequest:
 		return fmt.Sprint("encrypted=", !r.Cancel)
 	case *shoalv1.EncryptClusterRequest:

@@ -76,7 +76,7 @@ var specFields = map[protoreflect.Name]map[Field]string{
 		{Admin, Discovery}: "range_start range_end"},
 	"Route": {
 		{Checked, Viewable}: "host secret challenge", {Checked, Private}: "options",
-		{Free, Viewable}: "path port http issuer",
+		{Free, Viewable}: "path port http issuer without",
 	},
 	"BlobRef":   {{Checked, Viewable}: "id name", {Free, Viewable}: "target uid gid mode"},
 	"LogConfig": {{Checked, Viewable}: "address", {Free, Viewable}: "driver size files tag facility format labels env"},

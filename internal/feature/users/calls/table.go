@@ -45,6 +45,7 @@ var table = map[string]Call{
 
 	"Control/CreateNetwork":     {Managers, normal, deploy, "network create", Audited | Creates | Solo},
 	"Control/RemoveNetwork":     {Managers, normal, deploy, "network remove", Audited | Solo},
+	"Control/UpdateNetwork":     {Managers, normal, deploy, "network update", Audited},
 	"Control/EncryptNetwork":    {Managers, normal, deploy, "network update", Audited},
 	"Control/ConnectNetwork":    {Managers, normal, deploy, "network connect", Audited | Solo},
 	"Control/DisconnectNetwork": {Managers, normal, deploy, "network disconnect", Audited | Solo},

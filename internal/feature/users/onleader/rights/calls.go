@@ -29,6 +29,8 @@ func (s *Scope) check(request any) (err error) {
 			return err
 		}
 		return s.mustOwn("network", n.Name, n.Labels)
+	case *shoalv1.UpdateNetworkRequest:
+		return s.updateNetwork(r)
 	case *shoalv1.EncryptNetworkRequest:
 		n, err := s.st.Network(r.Ref)
 		if r.Ref = n.ID; err != nil {
@@ -187,4 +189,17 @@ func (s *Scope) ownService(ref *string) (spec.Service, error) {
 func (s *Scope) ownTask(t spec.Task) error {
 	v, _ := s.st.ServiceByID(t.Service)
 	return s.mustOwn("task", t.Name, v.Spec.Labels)
+}
+
+// updateNetwork refuses to change who may join a network that a locked service is on.
+func (s *Scope) updateNetwork(r *shoalv1.UpdateNetworkRequest) error {
+	n, err := s.st.Network(r.GetRef())
+	if err != nil {
+		return err
+	}
+	r.Ref = n.ID
+	if service := s.lockedUser(func(v *spec.Service) bool { return v.On(n.ID) }); service != "" {
+		return s.dependedOn("network", n.Name, service)
+	}
+	return s.mustOwn("network", n.Name, n.Labels)
 }
