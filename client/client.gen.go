@@ -657,6 +657,12 @@ func (c *Client) ReplaceBlob(ctx context.Context, b *shoalv1.Blob) (*shoalv1.Blo
 	return c.plain().ReplaceBlob(ctx, b)
 }
 
+// RollbackNetworks returns the IDs of the networks that a rollback of a service or a stack, or the promotion of a canary,
+// puts a service on. A prune keeps them. It leaves out the stacks that the caller may not roll back.
+func (c *Client) RollbackNetworks(ctx context.Context) (map[string]bool, error) {
+	return c.plain().RollbackNetworks(ctx)
+}
+
 // Routes returns the routes that req selects, with their certificates.
 func (c *Client) Routes(ctx context.Context, req *shoalv1.ListRoutesRequest) (*shoalv1.ListRoutesResponse, error) {
 	return c.plain().Routes(ctx, req)

@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
@@ -25,39 +24,6 @@ func (q Data) Copies(names []string) []VolumeCopy { return q.p.s.volumes.copiesO
 
 // MoveWait returns why a move may not stop its replicas yet.
 func (q Data) MoveWait(m spec.VolumeMove) Wait { return q.p.moveWait(&m) }
-
-// Needed returns the names of a node's volumes that a service returns to when it is scaled up or rolled back, sorted.
-func (q Data) Needed(node string) []string {
-	vs, needed := &q.p.s.volumes, map[string]bool{}
-	for _, v := range q.p.s.services {
-		for _, sp := range []*spec.ServiceSpec{&v.Spec, v.Previous} {
-			if v.removed || sp == nil || len(sp.Task.Mounts) == 0 {
-				continue
-			}
-			then := *v
-			then.Spec = *sp
-			vs.addNeeded(needed, &then, node)
-		}
-	}
-	return slices.Sorted(maps.Keys(needed))
-}
-
-func (vs *volumes) addNeeded(needed map[string]bool, v *service, node string) {
-	for name, vol := range vs.byNode[node] {
-		for slot, home := range vol.homes[v.Spec.Name] {
-			if home == node && v.use(slot, name).Name != "" {
-				needed[name] = true
-			}
-		}
-	}
-	for slot := 1; slot <= max(v.Spec.Replicas, 1); slot++ {
-		for _, u := range v.VolumeUses(slot) {
-			if vs.copyOn(u.Name, node) != nil && (v.Spec.Global() || vs.dataOf(v, slot, u).on(node)) {
-				needed[u.Name] = true
-			}
-		}
-	}
-}
 
 // Queued are the replicas of a service that leave a drained node in turn, without a volume.
 type Queued struct {

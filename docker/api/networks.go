@@ -404,6 +404,13 @@ func (s *Server) networkPrune(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if m, err := s.info(r.Context()); err == nil && isManager(m) {
+		kept, err := s.c.RollbackNetworks(r.Context())
+		if err != nil {
+			return err
+		}
+		maps.Copy(used, kept)
+	}
 	out := network.PruneReport{NetworksDeleted: []string{}}
 	var refused error // the user's own networks are removed all the same
 	for _, n := range nets {

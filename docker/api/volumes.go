@@ -47,6 +47,8 @@ func (s *Server) volumes(r *http.Request) ([]*shoalv1.Volume, error) {
 	return resp.GetVolumes(), err
 }
 
+var errNeedsUnknown = status(http.StatusServiceUnavailable, "no manager answers, so it is unknown which volumes services need: try again")
+
 // listVolumes lists the node's volumes. With needs it asks the managers which ones services return to.
 func listVolumes(r *http.Request, c *client.Client, needs bool) (*shoalv1.VolumeListResponse, error) {
 	resp, err := c.Node.VolumeList(r.Context(), &shoalv1.VolumeListRequest{Needs: needs})
@@ -54,7 +56,7 @@ func listVolumes(r *http.Request, c *client.Client, needs bool) (*shoalv1.Volume
 		return nil, err
 	}
 	if resp.GetUnanswered() {
-		return nil, status(http.StatusServiceUnavailable, "no manager answers, so it is unknown which volumes services need: try again")
+		return nil, errNeedsUnknown
 	}
 	return resp, nil
 }
@@ -127,19 +129,34 @@ func (s *Server) volumeCreate(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusCreated, volumeOf(r, resp.GetVolume()))
 }
 
+// volumeRemove never forces the node: Docker's force only excuses a missing volume, and deletes no service's data.
 func (s *Server) volumeRemove(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
-	if _, err := s.c.Node.VolumeRemove(r.Context(), &shoalv1.VolumeRemoveRequest{Name: name, Force: flag(r, "force")}); err != nil {
-		if code, text := statusOf(err); code == http.StatusBadRequest { // in use
-			if causeof.Error(err).Code == cause.InUse { // tools look for Docker's words
+	_, err := s.c.Node.VolumeRemove(r.Context(), &shoalv1.VolumeRemoveRequest{Name: name})
+	if err != nil {
+		switch code, text := statusOf(err); {
+		case code == http.StatusBadRequest: // in use
+			if why := causeof.Error(err).Code; why == cause.InUse || why == cause.VolumeNeeded { // tools look for Docker's words
 				text = "remove " + name + ": volume is in use - " + text
 			}
 			return status(http.StatusConflict, "%s", text)
+		case code != http.StatusNotFound:
+			return err
+		case !flag(r, "force"):
+			return noSuchVolume(r.Context(), s.c, name)
 		}
-		return absent(err, "get %s: no such volume", name)
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+// noSuchVolume returns Docker's error for a missing volume, with the nodes that have one of its name.
+func noSuchVolume(ctx context.Context, c *client.Client, name string) error {
+	places, _ := volumehome.Find(ctx, c.Node, name) // without an answer, the error says less
+	if others := places.Others(name); len(others) > 0 {
+		return status(http.StatusNotFound, "get %s: no such volume on this node: %s", name, volumehome.Describe(others))
+	}
+	return status(http.StatusNotFound, "get %s: no such volume", name)
 }
 
 // volumePrune removes volumes that no container uses: those without a name, or all.
@@ -155,9 +172,12 @@ func (s *Server) volumePrune(w http.ResponseWriter, r *http.Request) error {
 	if !given && !newerThan(r, 42) { // before, all was the default
 		all = true
 	}
-	list, err := listVolumes(r, s.c, all)
+	list, err := s.c.Node.VolumeList(r.Context(), &shoalv1.VolumeListRequest{Needs: true})
 	if err != nil {
 		return err
+	}
+	if all && list.GetUnanswered() {
+		return errNeedsUnknown
 	}
 	out := volume.PruneReport{VolumesDeleted: []string{}}
 	var refused error // the user's own volumes are removed all the same
@@ -172,7 +192,8 @@ func (s *Server) volumePrune(w http.ResponseWriter, r *http.Request) error {
 			continue
 		}
 		size := sizeOf(v.GetPath())
-		if _, err := s.c.Node.VolumeRemove(r.Context(), &shoalv1.VolumeRemoveRequest{Name: v.Name}); err != nil {
+		req := &shoalv1.VolumeRemoveRequest{Name: v.Name, Force: v.GetAnonymous() || marked} // the node checks named ones again
+		if _, err := s.c.Node.VolumeRemove(r.Context(), req); err != nil {
 			if connect.CodeOf(err) == connect.CodePermissionDenied {
 				refused = err
 			} else if code, _ := statusOf(err); code != http.StatusBadRequest && code != http.StatusNotFound { // it is in use, or gone by now

@@ -75,6 +75,9 @@ func (a *Server) VolumeList(ctx context.Context, req *shoalv1.VolumeListRequest)
 	if err != nil {
 		return nil, err
 	}
+	if req.GetNeeds() {
+		a.cfg.Mover.Tell(ctx) // the managers answer only for the volumes that they know
+	}
 	located, needed, err := a.cfg.Mover.Ask(ctx, req.GetLocate(), req.GetNeeds())
 	resp := &shoalv1.VolumeListResponse{Node: a.nodeName(), Located: located, Unanswered: err != nil}
 	if len(req.GetLocate()) > 0 {
@@ -135,25 +138,6 @@ func (a *Server) VolumeKeep(_ context.Context, req *shoalv1.VolumeKeepRequest) (
 		}
 	}
 	return &shoalv1.VolumeKeepResponse{}, nil
-}
-
-// VolumeRemove takes a volume and its data away, unless a task has it.
-func (a *Server) VolumeRemove(ctx context.Context, req *shoalv1.VolumeRemoveRequest) (*shoalv1.VolumeRemoveResponse, error) {
-	s, err := a.volumeStore()
-	if err != nil {
-		return nil, err
-	}
-	defer a.cfg.Mover.Tell(ctx)
-	err = s.RemoveUnused(ctx, req.GetName(), a.volumeBlockers(req.GetName(), false))
-	if errors.Is(err, volume.ErrNotFound) { // the user gives up a volume that is lost
-		if was, failed := s.Unguard(req.GetName()); was {
-			err = failed
-		}
-	}
-	if err != nil && (!req.Force || !errors.Is(err, volume.ErrNotFound)) {
-		return nil, imageError(err)
-	}
-	return &shoalv1.VolumeRemoveResponse{}, nil
 }
 
 // VolumeExport writes the files of a volume as a tar archive.
@@ -222,6 +206,9 @@ func (a *Server) VolumeImport(ctx context.Context, stream rpc.ClientStream[shoal
 		}
 		return nil, io.EOF
 	}}
+	if err := a.awaitStopped(ctx, name, true); err != nil {
+		return nil, err
+	}
 	defer a.cfg.Mover.Tell(ctx)
 	defer a.idleVolume(ctx, s, name)
 	if err := s.Replace(ctx, name, in, a.volumeBlockers(name, true)); err != nil {

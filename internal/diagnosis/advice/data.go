@@ -17,20 +17,21 @@ var (
 var (
 	RemoveUnusedCopy = define("remove-unused-copy", "volume rm --node %s %s")
 	RemoveLeftCopy   = define("remove-left-copy", "volume rm --node %s %s")
-	RemoveNewCopy    = define("remove-new-copy", "volume rm --node %s %s")
+	RemoveNewCopy    = define("remove-new-copy", "volume rm --force --node %s %s")
 	RemoveTargetCopy = define("remove-target-copy", "volume rm --node %s %s")
 	RemoveForOptions = define("remove-for-options", "volume rm --node %s %s")
 	KeepSecondCopy   = define("keep-second-copy", "svc update --on-missing-volume wait %s")
 	WaitForData      = define("wait-for-data", "svc update --on-missing-volume wait %s")
 )
 
-// For drains, moves and imports.
+// For drains, moves, imports and removals.
 var (
 	LeaveWithoutData = define("leave-without-data", "svc update --on-missing-volume empty %s")
 	MoveLeftBehind   = define("move-left-behind", "volume move --from %s %s NODE")
 	MoveMember       = define("move-member", "volume move %s %s")
 	EndDrain         = define("end-drain", "node update --availability active %s")
 	StopUsers        = define("stop-users", "svc scale %s")
+	RemoveNeeded     = define("remove-needed", "volume rm --force --node %s %s")
 )
 
 // For a service that an earlier version has created.

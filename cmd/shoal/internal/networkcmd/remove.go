@@ -28,11 +28,15 @@ func netPrune(c *cli.Env) *cobra.Command {
 				}
 			}
 			if !force {
-				if !c.Confirm("This removes every network that no task and no service uses. Go on?") {
+				if !c.Confirm("This removes every network that no task, service or rollback needs. Go on?") {
 					return errors.New("nothing was removed: answer y, or use --force")
 				}
 			}
 			nets, _, err := c.Networks(cmd.Context())
+			if err != nil {
+				return err
+			}
+			kept, err := c.API().RollbackNetworks(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -45,7 +49,7 @@ func netPrune(c *cli.Env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if users {
+				if users || kept[n.GetId()] {
 					continue
 				}
 				_, err = c.Control().RemoveNetwork(cmd.Context(), &shoalv1.RemoveNetworkRequest{Ref: n.Id})

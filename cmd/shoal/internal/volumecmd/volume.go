@@ -2,17 +2,14 @@ package volumecmd
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
-	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -134,94 +131,6 @@ func volumeInspect(c *cli.Env) *cobra.Command {
 			}
 			return c.JSON(out)
 		}}
-	c.OnNode(cmd, &node)
-	return cmd
-}
-
-func volumeRm(c *cli.Env) *cobra.Command {
-	var node string
-	var force, giveUp bool
-	cmd := &cobra.Command{Use: "rm VOLUME [VOLUME...]", Short: "Remove volumes and their data", Example: "  shoal volume rm data", Aliases: []string{"remove"}, Args: cli.AtLeast(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if giveUp {
-				return giveUpVolumes(c, cmd, node, args)
-			}
-			id, err := c.NodeRef(cmd, node)
-			if err != nil {
-				return err
-			}
-			var errs []error
-			for _, a := range args {
-				if _, err := c.Node().VolumeRemove(rpc.OnNode(cmd.Context(), id), &shoalv1.VolumeRemoveRequest{Name: a, Force: force}); err != nil {
-					errs = append(errs, err)
-					continue
-				}
-				fmt.Fprintln(c.Out, a)
-			}
-			return errors.Join(errs...)
-		}}
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "succeed if a volume doesn't exist")
-	cmd.Flags().BoolVar(&giveUp, "give-up", false,
-		"forget the volume of a --node that is down or removed; its replica starts without the data")
-	c.OnNode(cmd, &node)
-	return cmd
-}
-
-// giveUpVolumes has the managers forget volumes of a node that doesn't answer.
-func giveUpVolumes(c *cli.Env, cmd *cobra.Command, node string, names []string) error {
-	if node == "" {
-		return cli.UsageError(cmd, errors.New("--give-up needs the --node that is down or removed"))
-	}
-	var errs []error
-	for _, name := range names {
-		req := &shoalv1.MoveVolumeRequest{Id: spec.NewID(), Name: name, From: node, GiveUp: true}
-		if _, err := c.Control().MoveVolume(cmd.Context(), req); err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		fmt.Fprintln(c.Out, name)
-	}
-	return errors.Join(errs...)
-}
-
-func volumePrune(c *cli.Env) *cobra.Command {
-	var node string
-	var all, force bool
-	var filters []string
-	cmd := &cobra.Command{Use: "prune", Short: "Remove unused volumes", Example: "  shoal volume prune -a", Args: cli.Exactly(0),
-		Long: "Prune deletes anonymous volumes that no task uses, with their data. With -a it also deletes\nnamed volumes. It never deletes a volume that a stopped service returns to, or the volumes\nof plugins, which other nodes may use.",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var want output.PruneFilter
-			for _, f := range filters {
-				if ok := want.Add(f); !ok {
-					return cli.UsageError(cmd, fmt.Errorf("filter %q: use %s", f, output.PruneFilterForms))
-				}
-			}
-			id, resp, err := volumesOf(c, cmd, node, all)
-			if err != nil {
-				return err
-			}
-			if resp.GetUnanswered() {
-				return errors.New("no manager answers, so it is unknown which volumes services need: try again, or use 'shoal volume rm'")
-			}
-			var refused error // the user's own volumes are removed all the same
-			for _, v := range resp.Volumes {
-				if len(v.InUse) > 0 || v.GetNeeded() || !v.Anonymous && !all || v.GetDriver() != "" || !want.Selects(v.GetLabels()) {
-					continue
-				}
-				if _, err := c.Node().VolumeRemove(rpc.OnNode(cmd.Context(), id), &shoalv1.VolumeRemoveRequest{Name: v.Name, Force: true}); connect.CodeOf(err) == connect.CodePermissionDenied {
-					refused = err
-					continue
-				} else if err != nil {
-					return err
-				}
-				fmt.Fprintln(c.Out, v.Name)
-			}
-			return refused
-		}}
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "remove all unused volumes, not just anonymous ones")
-	cmd.Flags().StringArrayVar(&filters, "filter", nil, "only remove volumes that match "+output.PruneFilterForms+" (repeatable)")
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "accepted for compatibility with Docker; there is no prompt")
 	c.OnNode(cmd, &node)
 	return cmd
 }

@@ -187,7 +187,7 @@ func exportVolume(g *generator) {
 func cleanUp(g *generator) {
 	v := g.maybeIdle(g.volume())
 	team := pick(g, Teams...)
-	g.command(team, "%s", pick(g, "volume prune --all --node=@"+v, "volume prune --all --node=@"+v,
+	g.command(team, "%s", pick(g, "volume prune --force --all --node=@"+v, "volume rm --force --node=@"+v+" "+v,
 		"volume rm --node=@"+v+" "+v, "net prune --force"))
 }
 
@@ -258,7 +258,7 @@ func (g *generator) touchVolume(v string) {
 	guest := fmt.Sprintf("svc create --name=%s_guest --network=none --mount=source=%s,target=/data,readonly %s",
 		team, v, program(team, Reader, "DATA=ro", "VOLUME="+v))
 	g.step("as=%s shoal %s", team, pick(g, guest, "volume export --node=@"+v+" "+v, "volume move "+v+" @"+v+"+1",
-		"volume prune --all --node=@"+v, "volume rm --node=@"+v+" "+v))
+		"volume prune --force --all --node=@"+v, "volume rm --force --node=@"+v+" "+v))
 }
 
 // trespass has a user try to change what belongs to others.

@@ -120,7 +120,10 @@ func (t *turn) checkKept(volume string, d data) {
 		}
 	}
 	needed := t.now.anyService(func(v service) bool { return v.owns(volume) })
-	if t.action != "volume rm" && (t.action != "volume prune" || needed) {
+	forced := slices.Contains(t.Words, "--force")
+	removed := t.action == "volume rm" && (forced || !needed)
+	pruned := t.action == "volume prune" && forced && !needed
+	if !removed && !pruned {
 		t.report("4/data-gone", volume, nil, "no node has what was written on %s", d.node)
 	}
 	t.witness.edit(func(truth *truth) { delete(truth.data, volume) })

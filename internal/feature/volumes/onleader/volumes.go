@@ -206,7 +206,7 @@ func (s *Volumes) SyncVolumes(ctx context.Context, r *shoalv1.SyncVolumesRequest
 // answerNeeds tells a node which volumes to guard and which images to get, and answers its questions.
 func answerNeeds(data state.Data, r *shoalv1.SyncVolumesRequest, resp *shoalv1.SyncVolumesResponse) {
 	if r.GetNeeds() {
-		resp.Needed = data.Needed(r.GetNode())
+		resp.Needed = data.Needed(r.GetNode(), r.GetLocate()...)
 	}
 	if resp.Located = wireCopies(data.Copies(r.GetLocate())); r.GetNeeds() || len(r.GetLocate()) > 0 {
 		return

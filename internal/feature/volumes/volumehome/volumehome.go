@@ -44,6 +44,11 @@ func hasData(c *shoalv1.VolumeCopy) bool { return !c.GetEmpty() || c.GetMounted(
 // Exists reports whether this node has a volume of that name.
 func (p Places) Exists(name string) bool { return len(p.where(name, p.here)) > 0 }
 
+// Others returns the copies of a volume on other nodes.
+func (p Places) Others(name string) []*shoalv1.VolumeCopy {
+	return p.where(name, func(c *shoalv1.VolumeCopy) bool { return !p.here(c) })
+}
+
 // InUse returns the copies of a volume that replicas write to. If there are none, it returns those of removed
 // services, which return to them when they are created again.
 func (p Places) InUse(name string) []*shoalv1.VolumeCopy {
