@@ -128,6 +128,9 @@ func (r Route) String() string {
 			text += "," + options
 		}
 	}
+	for _, guard := range r.Waived() {
+		text += ",without=" + guard
+	}
 	return text
 }
 
@@ -204,6 +207,10 @@ func (r *Route) setOptions(text string) error {
 	var others []routeopt.Item
 	for _, item := range items {
 		switch field := fields[item.Key]; {
+		case item.Key == "without" && item.Value != "":
+			*r = r.Waiving(item.Value)
+		case item.Key == "without":
+			return errors.New("option without needs the name of a guard, like without=basic-auth")
 		case field == nil && item.Key != "":
 			others = append(others, item)
 		case field == nil || item.Value == "" || *field != "":
@@ -243,6 +250,7 @@ func (r Route) Canonical() (Route, error) {
 	if r.Options, r.Challenge = o.String(), strings.ToLower(r.Challenge); o.Redirects() {
 		r.Port = 0
 	}
+	r = r.Waiving()
 	return r, r.validateName()
 }
 
@@ -279,7 +287,7 @@ func (r Route) validateName() error {
 	case r.HTTP && r.Source() != "":
 		return fmt.Errorf("a route with http:// has no certificate: leave out http:// or %s", r.Source())
 	}
-	return cmp.Or(validateRoutePath(r.Path), r.validateOptions())
+	return cmp.Or(validateRoutePath(r.Path), r.validateOptions(), r.validateWithout())
 }
 
 func (r Route) validateOptions() error {

@@ -28,7 +28,7 @@ const flagsDir = "cmd/shoal/internal/serviceflags"
 // flagSamples has values for the flags that accept neither a plain value nor a word of their help. A sample for NAME
 // is also one for NAME-add.
 var flagSamples = map[string][]string{
-	"route": {"http://a.test/path:7,compress", "b.test:7,secret=pw", "c.test:7,issuer=cluster", "d.test:7,challenge=dns"},
+	"route": {"http://a.test/path:7,compress,without=allow", "b.test:7,secret=pw", "c.test:7,issuer=cluster", "d.test:7,challenge=dns"},
 	"mount": {
 		"type=bind,source=/from,target=/to,readonly,bind-propagation=rslave,bind-recursive=writable",
 		"source=vol,target=/v,volume-nocopy,volume-driver=local,volume-label=a=b,volume-subpath=sub," +

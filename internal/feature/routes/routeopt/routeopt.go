@@ -204,7 +204,7 @@ func Of(items []Item, path string) (o Options, _ error) {
 		i := slices.IndexFunc(all, func(e entry) bool { return e.key == item.Key })
 		switch {
 		case i < 0:
-			return o, fmt.Errorf("option %.40q is unknown: use secret, issuer, challenge or one of %s, and give each "+
+			return o, fmt.Errorf("option %.40q is unknown: use secret, issuer, challenge, without or one of %s, and give each "+
 				"route on its own", item.Key, strings.Join(Keys(), ", "))
 		case seen[item.Key] && !all[i].repeats:
 			return o, fmt.Errorf("option %s is repeated: give it once", item.Key)
@@ -254,12 +254,17 @@ func (o Options) Logins() []string {
 	return append([]string{o.BasicAuth}, o.ClientCAs...)
 }
 
+// guardKeys are the options that keep clients from the replicas.
+var guardKeys = []string{
+	"address", "internal", "allow", "min-tls", "client-ca", "reject-encoded", "rate", "basic-auth", "forward-auth", "max-body",
+}
+
+// GuardKeys returns the names of the options that keep clients from the replicas.
+func GuardKeys() []string { return slices.Clone(guardKeys) }
+
 // Guards returns those options that keep clients from the replicas.
 func (o Options) Guards() []Item {
-	return slices.DeleteFunc(o.Items(), func(i Item) bool {
-		return !slices.Contains([]string{"address", "internal", "allow", "min-tls", "client-ca", "reject-encoded", "rate",
-			"basic-auth", "forward-auth", "max-body"}, i.Key)
-	})
+	return slices.DeleteFunc(o.Items(), func(i Item) bool { return !slices.Contains(guardKeys, i.Key) })
 }
 
 // check refuses options that would have no effect together.

@@ -55,7 +55,7 @@ services:
       - {type: tmpfs, target: /t, tmpfs: {size: 1000000, mode: 0700}}
     x-allow-from: [job]
     x-allow-to: [shell]
-    x-routes: ["http://a.test/path:7", "b.test:7,secret=pw", "c.test:7,issuer=cluster", "d.test:7,challenge=dns,compress"]
+    x-routes: ["http://a.test/path:7,without=allow", "b.test:7,secret=pw", "c.test:7,issuer=cluster", "d.test:7,challenge=dns,compress"]
     deploy:
       labels: [c=d]
       placement:
