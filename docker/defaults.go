@@ -48,13 +48,13 @@ func shown(s spec.ServiceSpec) swarm.ServiceSpec {
 	return out
 }
 
-// shownPolicy returns the settings of an update or a rollback as dockerd stores them; nil for nil.
+// shownPolicy returns the settings of an update or a rollback as dockerd stores them, but adds no order; nil for nil.
 func shownPolicy(u *swarm.UpdateConfig) *swarm.UpdateConfig {
 	if u == nil {
 		return nil
 	}
 	own := *u
-	own.FailureAction, own.Order = cmp.Or(u.FailureAction, swarm.UpdateFailureActionPause), cmp.Or(u.Order, swarm.UpdateOrderStopFirst)
+	own.FailureAction = cmp.Or(u.FailureAction, swarm.UpdateFailureActionPause)
 	return &own
 }
 

@@ -18,7 +18,7 @@ func TestEmptyPartsAreFilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Docker = Posted(posted)
-	got, policy := shown(s), swarm.UpdateConfig{FailureAction: "pause", Order: "stop-first"}
+	got, policy := shown(s), swarm.UpdateConfig{FailureAction: "pause"}
 	r := got.TaskTemplate.RestartPolicy
 	if got.Labels == nil || r.Condition != "any" || r.MaxAttempts == nil || r.Delay != nil || *got.UpdateConfig != policy || *got.RollbackConfig != policy {
 		t.Errorf("shown as %s", text(got))

@@ -450,7 +450,7 @@ func toPolicy(u *swarm.UpdateConfig) *spec.UpdateConfig {
 		u = &swarm.UpdateConfig{Parallelism: 1}
 	}
 	return &spec.UpdateConfig{Parallelism: clamp(u.Parallelism), Delay: u.Delay.Truncate(time.Millisecond), Monitor: cmp.Or(u.Monitor.Truncate(time.Millisecond), swarmMonitor),
-		MaxFailureRatio: ratio(u.MaxFailureRatio), FailureAction: cmp.Or(string(u.FailureAction), spec.FailurePause), Order: cmp.Or(string(u.Order), spec.StopFirst)}
+		MaxFailureRatio: ratio(u.MaxFailureRatio), FailureAction: cmp.Or(string(u.FailureAction), spec.FailurePause), Order: string(u.Order)}
 }
 
 // ratio is the decimal number that was written, not the binary one nearest to it.
@@ -504,8 +504,18 @@ func serviceSpec(s spec.ServiceSpec) swarm.ServiceSpec {
 	}
 	if !s.Job() {
 		out.UpdateConfig, out.RollbackConfig = updateConfig(s.UpdatePolicy()), updateConfig(s.RollbackPolicy())
+		hideDefaultOrder(out.UpdateConfig, s.Update)
+		hideDefaultOrder(out.RollbackConfig, s.Rollback)
 	}
 	return out
+}
+
+// hideDefaultOrder shows no order where the service names none. Clients post what they have read, so they could
+// otherwise not choose the order that is shown.
+func hideDefaultOrder(shown *swarm.UpdateConfig, stored *spec.UpdateConfig) {
+	if stored == nil || stored.Order == "" {
+		shown.Order = ""
+	}
 }
 
 func updateConfig(p spec.UpdateConfig) *swarm.UpdateConfig {

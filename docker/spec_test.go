@@ -235,13 +235,13 @@ func TestNothingIsLost(t *testing.T) {
 	}
 }
 
-// TestSwarmDefaults: what comes by this API is as on a Swarm.
+// TestSwarmDefaults: what comes by this API is as on a Swarm, but for the order.
 func TestSwarmDefaults(t *testing.T) {
 	s, warnings, err := ToServiceSpec(swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "db"}, TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "db:1"}}})
 	if err != nil || len(warnings) > 0 {
 		t.Fatal(err, warnings)
 	}
-	if s.Update.Order != spec.StopFirst || s.Rollback.Order != spec.StopFirst || s.Replicas != 1 || s.RestartDelay != 5*time.Second || s.Task.Resources.Pids != -1 || s.Update.Parallelism != 1 {
+	if s.NamesOrder(true) || s.Replicas != 1 || s.RestartDelay != 5*time.Second || s.Task.Resources.Pids != -1 || s.Update.Parallelism != 1 {
 		t.Errorf("%s", text(s))
 	}
 }

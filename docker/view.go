@@ -67,6 +67,7 @@ func ownTaskSpec(d *swarm.TaskSpec, t spec.TaskSpec) {
 }
 
 func policyView(p spec.UpdateConfig) Object {
+	p.Order = cmp.Or(p.Order, spec.StartFirst)
 	return patched(objectOf(*updateConfig(p)), Object{"MaxFailureRatio": p.MaxFailureRatio})
 }
 
@@ -79,9 +80,9 @@ func serviceSpecView(s spec.ServiceSpec) Object {
 	r.Delay, r.Window = &s.RestartDelay, &s.RestartWindow
 	mode := objectOf(d.Mode)
 	maps.DeleteFunc(mode, func(_ string, v any) bool { return v == nil })
-	out := objectOf(d)
+	out, v := objectOf(d), spec.Service{Spec: s}
 	out["Mode"], out["Networks"] = mode, untyped(reflect.ValueOf(d.TaskTemplate.Networks))
-	out["UpdateConfig"], out["RollbackConfig"] = policyView(s.UpdatePolicy()), policyView(s.RollbackPolicy())
+	out["UpdateConfig"], out["RollbackConfig"] = policyView(v.Shown(false)), policyView(v.Shown(true))
 	return patched(out, Object{"EndpointSpec": Object{"Mode": s.EndpointMode}})
 }
 

@@ -55,7 +55,7 @@ func (s site) awaitHealthy() {
 func testCutOffNode(t *testing.T, s site) {
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal run -d --name c --node node1 --network app -- sleep 1d")
-	s.whoami("web", 1, "--network app -p 8080:80 --update-monitor 200ms --constraint node.name==node2")
+	s.whoami("web", 1, "--update-order start-first --network app -p 8080:80 --update-monitor 200ms --constraint node.name==node2")
 	s.ok("node3", "nft 'table inet cut { chain in { type filter hook input priority 0; udp dport 4789 drop; }; }'")
 	t.Cleanup(func() { s.on("node3", "nft", "delete table inet cut") })
 

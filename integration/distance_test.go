@@ -92,7 +92,7 @@ func TestDistance(t *testing.T) {
 func TestLongDistance(t *testing.T) {
 	long(t)
 	s := farLab(t, "farther", 100*time.Millisecond)
-	s.whoami("api", 1, "--network app -p 8080:80 --update-monitor 200ms --constraint node.labels.zone==home")
+	s.whoami("api", 1, "--update-order start-first --network app -p 8080:80 --update-monitor 200ms --constraint node.labels.zone==home")
 	st := &timeline{site: s}
 	stop := s.startLoad(ipvsRoute{name: "port", client: s.outsideNetns(), url: "http://" + s.addrOf("node1") + ":8080/"}, "-rate", "20", "-timeout", "10s")
 	for i, end := 0, time.Now().Add(time.Minute); time.Now().Before(end); i++ {

@@ -90,7 +90,7 @@ func TestTrafficMovesWhenItsPlaceIsReady(t *testing.T) {
 	s.ok("node1", "shoal address create public %s", held4)
 	s.ok("node1", "shoal address move public node2")
 	s.ok("node1", "shoal svc create --name shop --network app --allow-from 0.0.0.0/0 --constraint node.name==node1 "+
-		"--route shop.test:8000 %s", s.originCommand())
+		"--update-order start-first --route shop.test:8000 %s", s.originCommand())
 	v := s.visitor(netip.MustParseAddr(held4))
 	v.await("https://shop.test/")
 	post := func(version int, delay string) func() error {

@@ -160,7 +160,7 @@ func TestProxyLosesNoRequest(t *testing.T) {
 	s = own(t, "prol", lab.Options{Nodes: 3, Managers: 1, Binary: s.Binary})
 	entry := s.NodeList[1]
 	s.ok("node1", "shoal net create app")
-	s.ok("node1", "shoal svc create --name shop --replicas 3 --network app --route shop.test:8000 %s", s.originCommand())
+	s.ok("node1", "shoal svc create --name shop --replicas 3 --update-order start-first --network app --route shop.test:8000 %s", s.originCommand())
 	v := s.visitor(entry.Addr)
 	v.await("https://shop.test/")
 	var clients []*http.Client

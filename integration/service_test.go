@@ -152,7 +152,7 @@ func TestScaleUnderLoadLosesNothing(t *testing.T) {
 func TestAnUpdateWaitsForTheNewToListen(t *testing.T) {
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
-	s.whoami("web", 2, "--network app")
+	s.whoami("web", 2, "--update-order start-first --network app")
 	s.ok("node1", "shoal run -d --name c1 --network app -- sleep 10000")
 	before := s.running("web")
 	l := s.under("c1", 16, func() {

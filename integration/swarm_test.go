@@ -86,6 +86,8 @@ var changing = []struct {
 	{regexp.MustCompile(`(\.PublishedPort =) 30\d\d\d\b`), "$1 PORT"},
 	// Fields of other versions, and the address that published ports have on a swarm's own network.
 	{regexp.MustCompile(`(?m)^.*(\.vxlanid_list|\.EnableIPv4|\.JobIteration\.Index|\.VirtualIPs\[\d+\]\.\w+) = .*\n`), ""},
+	// Shoal shows no order where the service names none.
+	{regexp.MustCompile(`(?m)^.*(Config\.Order = "(stop-first)?"|(Update|Rollback) order:( +stop-first)?)\n`), ""},
 	{regexp.MustCompile(`: Invalid filter`), ": invalid filter"}, // as later versions write it
 	// What dockerd's own parts put before some errors.
 	{regexp.MustCompile(`rpc error: code = (InvalidArgument|FailedPrecondition|AlreadyExists|Unknown) desc = `), ""},

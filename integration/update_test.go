@@ -35,7 +35,7 @@ func TestUpdatePolicies(t *testing.T) {
 	s.fails("node1", "other flags may not be combined with --rollback", "shoal svc update --rollback --replicas 2 web")
 
 	// What holds a lock fails beside its successor, and is told how.
-	s.ok("node1", "shoal svc create --name db --constraint node.name==node2 -- sh -c 'exec flock -n /run/updates.lock sleep 10000'")
+	s.ok("node1", "shoal svc create --name db --update-order start-first --constraint node.name==node2 -- sh -c 'exec flock -n /run/updates.lock sleep 10000'")
 	s.fails("node1", "--update-order stop-first", "shoal svc update -q --env-add A=1 db")
 	s.ok("node1", "shoal svc update --update-order stop-first --update-monitor 1s --env-add A=2 db")
 }

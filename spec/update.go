@@ -39,10 +39,9 @@ type UpdateConfig struct {
 }
 
 // UpdatePolicy returns how updates replace the service's tasks: Update with its defaults.
-// They are Docker's, but for the order. Docker stops the old task first, and with it some
-// requests. Here the new one starts first, unless tasks write to a volume or directory of
+// They are Docker's, but for the order. That is StopFirst if tasks write to a volume or directory of
 // their node: two databases on the same files destroy them. A lock file does not help, as
-// each is PID 1 of its own namespace.
+// each is PID 1 of its own namespace. Otherwise it is StartFirst, within the limits of [ServiceSpec.NamesOrder].
 func (s ServiceSpec) UpdatePolicy() UpdateConfig {
 	return s.ordered(s.Update.Policy())
 }

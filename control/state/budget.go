@@ -257,7 +257,7 @@ func (p *planner) stall(sv *servicePlan) Wait {
 	i := slices.IndexFunc(p.slots, func(sp slotPlan) bool {
 		held := sp.best != nil && awaitsTurn(sp.best)
 		return !sp.gone && !sp.asleep && p.serves(sp.stale) && !p.s.leaves(sp.stale) &&
-			(held || sv.up.Order == spec.StopFirst)
+			(held || p.stopsFirst(sv, sp.slot))
 	})
 	if i < 0 {
 		return Wait{}

@@ -61,7 +61,7 @@ func (c *cluster) settleReachable(service string) {
 }
 
 func TestCutOffNodeGetsNoReplicaWhileAnotherFits(t *testing.T) {
-	c, web, n := cutCluster(t, "")
+	c, web, n := cutCluster(t, spec.StartFirst)
 	c.cut(n[1], false)
 	c.cut(n[2], false, c.network("other", "10.8.0.0/24").ID)
 	c.scale(web, 4)
@@ -141,7 +141,7 @@ func TestEventOfARecallNamesTheCause(t *testing.T) {
 }
 
 func TestDrainWaitsForAReachableNode(t *testing.T) {
-	c, web, n := cutCluster(t, "")
+	c, web, n := cutCluster(t, spec.StartFirst)
 	c.cut(n[1], false)
 	c.cut(n[2], false)
 	c.avail(n[0], spec.AvailabilityDrain)
@@ -153,7 +153,7 @@ func TestDrainWaitsForAReachableNode(t *testing.T) {
 
 func TestScalingDownKeepsTheReachableReplica(t *testing.T) {
 	for cut := range 3 {
-		c, web, n := cutCluster(t, "")
+		c, web, n := cutCluster(t, spec.StartFirst)
 		c.scale(web, 3)
 		c.settle()
 		c.cut(n[cut], false)

@@ -73,11 +73,7 @@ func (f Forecast) outages(v *spec.Service) (out []string) {
 			"that leaves %d of %d, which may be no quorum", v.Spec.Name, f.healthy[stays], f.names[down[0].slot], down[0].what,
 			stays, v.Spec.Replicas))
 	}
-	policy := v.Spec.UpdatePolicy()
-	if v.Update.Back() {
-		policy = v.Spec.RollbackPolicy()
-	}
-	policy = v.InForce(policy)
+	policy := v.Shown(v.Update.Back())
 	down = slices.DeleteFunc(down, func(o outage) bool { return !o.placeless })
 	if !v.Update.Active() || policy.Order != spec.StopFirst || policy.Parallelism == 0 || len(down) < policy.Parallelism {
 		return out

@@ -4,4 +4,5 @@ package state
 // the ordinary settings that keep them running. It moves no data and stops no task.
 var migrations = []func(*State){
 	isolateMesh,
+	dropImpliedOrders,
 }

@@ -125,7 +125,7 @@ func TestGlobal(t *testing.T) {
 func TestGlobalUpdate(t *testing.T) {
 	c := newCluster(t)
 	ns := c.joinAll(4)
-	sp := globalSpec("mon")
+	sp := startingFirst(globalSpec("mon"))
 	env("1")(&sp)
 	mon := c.service(sp)
 	c.settle()
@@ -351,7 +351,7 @@ func TestReservations(t *testing.T) {
 func TestRebalance(t *testing.T) {
 	c := newCluster(t)
 	ns := c.joinAll(3)
-	web := c.service(svcSpec("web", 6))
+	web := c.service(startingFirst(svcSpec("web", 6)))
 	c.settle()
 	c.down(ns[2])
 	c.settle()

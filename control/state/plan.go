@@ -304,7 +304,7 @@ func (p *planner) create(sv *servicePlan, slot, attempt int, at int64, last *tas
 			o.Cause = cause.With(last.why(), restart...)
 		}
 		p.again(at)
-	} else if p.s.occupied(sv.v, slot, nil) {
+	} else if p.s.occupied(sv.v, slot, nil) || p.runsAlone(sv.v, slot) {
 		o.Cause = afterOld
 	} else if i, why := p.find(sv, slot); i >= 0 {
 		o.Node = p.nodes[i].ID

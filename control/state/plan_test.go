@@ -95,7 +95,7 @@ func TestOldEndsWhileNewStarts(t *testing.T) {
 	for _, with := range []string{"node", "program"} {
 		c := newCluster(t)
 		ns := c.joinAll(2)
-		web := c.service(svcSpec("web", 1))
+		web := c.service(startingFirst(svcSpec("web", 1)))
 		c.settle()
 		old := c.live(web.ID)[0]
 		from, to := ns[0], ns[1]
@@ -104,7 +104,7 @@ func TestOldEndsWhileNewStarts(t *testing.T) {
 		}
 		c.avail(from, spec.AvailabilityPause)
 		to.frozen = true
-		sp := svcSpec("web", 1)
+		sp := startingFirst(svcSpec("web", 1))
 		sp.Task.Env = []string{"V=2"}
 		c.must(Command{UpdateService: &UpdateService{Ref: "web", Spec: &sp}})
 		c.settle()
@@ -316,7 +316,7 @@ func TestRollingUpdate(t *testing.T) {
 	ns := c.joinAll(3)
 	web := c.service(svcSpec("web", 6))
 	c.settle()
-	sp := svcSpec("web", 6)
+	sp := startingFirst(svcSpec("web", 6))
 	sp.Task.Env = []string{"V=2"}
 	c.must(Command{UpdateService: &UpdateService{Ref: "web", Spec: &sp}})
 	for i := 0; c.round(); i++ {
@@ -404,7 +404,7 @@ func TestUpdateWithoutRoom(t *testing.T) {
 func TestDrain(t *testing.T) {
 	c := newCluster(t)
 	ns := c.joinAll(3)
-	web := c.service(svcSpec("web", 6))
+	web := c.service(startingFirst(svcSpec("web", 6)))
 	c.run("c1", "n1")
 	c.settle()
 	c.avail(ns[0], spec.AvailabilityDrain)

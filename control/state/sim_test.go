@@ -304,6 +304,9 @@ func (c *cluster) plan() (ops []ScheduleOp, next int64) {
 	return ops, next
 }
 
+// workerImage has a program that listens on no port. The programs of other images listen.
+const workerImage = "worker"
+
 // step moves every task of a node one state on, and reports.
 func (c *cluster) step(n *simNode) bool {
 	c.Helper()
@@ -345,7 +348,7 @@ func (c *cluster) step(n *simNode) bool {
 			if n.fate != nil {
 				to = n.fate(t)
 			}
-			st.State = to
+			st.State, st.Listened = to, st.Listened || to == spec.TaskRunning && t.Spec.Image != "" && t.Spec.Image != workerImage
 		}
 		for _, a := range t.Attachments {
 			st.Wired = max(st.Wired, a.Leaving, a.Joined)

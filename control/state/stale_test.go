@@ -75,7 +75,7 @@ func TestOvertakenPlanIsSkipped(t *testing.T) {
 			return op
 		},
 		"stop, but the successor has failed": func(d *disks) ScheduleOp {
-			web := d.service(svcSpec("web", 1))
+			web := d.service(startingFirst(svcSpec("web", 1)))
 			d.rest()
 			d.change(web.ID, func(sp *spec.ServiceSpec) { sp.ForceUpdate++ })
 			op := d.planned(OpStop)

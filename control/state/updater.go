@@ -255,7 +255,7 @@ func (p *planner) judge(sv *servicePlan) {
 		if !u.st.Back() && u.FailureAction == spec.FailureRollback && v.Previous != nil {
 			state, what = spec.RollbackStarted, "update rolled back"
 		}
-		p.turn(sv, state, what+because(u, firstSlot, first, unplaced), first)
+		p.turn(sv, state, what+because(firstSlot, first, unplaced), first)
 		return
 	}
 	if sv.unmet != "" && sv.v.Spec.Global() && slots > 0 {
@@ -279,7 +279,7 @@ func (p *planner) judge(sv *servicePlan) {
 		state, msg = spec.RollbackCompleted, "rollback completed"
 	}
 	if failed > 0 {
-		msg += fmt.Sprintf(", but for %d of %d replicas", failed, slots) + because(u, firstSlot, first, unplaced)
+		msg += fmt.Sprintf(", but for %d of %d replicas", failed, slots) + because(firstSlot, first, unplaced)
 	}
 	p.turn(sv, state, msg, first)
 }
@@ -297,7 +297,7 @@ func (p *planner) turn(sv *servicePlan, state, message string, failed *task) {
 }
 
 // because is what went wrong with a task, in Docker's words as far as those go.
-func because(u *updater, sp *slotPlan, t *task, unplaced bool) string {
+func because(sp *slotPlan, t *task, unplaced bool) string {
 	if unplaced {
 		return fmt.Sprintf(": task %s has no node: %s", t.Name, t.Status.Message)
 	}
@@ -305,7 +305,7 @@ func because(u *updater, sp *slotPlan, t *task, unplaced bool) string {
 	if t.Status.Message != "" {
 		out += ": " + t.Status.Message
 	}
-	if running(sp.stale) && u.Order == spec.StartFirst && t.why().Code != cause.NoImage {
+	if running(sp.stale) && t.Node != "" && t.why().Code != cause.NoImage {
 		out += "; the replica that it replaces runs on: if two can't run at once, use --update-order stop-first"
 	}
 	return out
@@ -411,7 +411,7 @@ func (p *planner) replace(sv *servicePlan, sp *slotPlan) {
 	if !ok {
 		return
 	}
-	if sv.up.Order == spec.StopFirst && sp.stale.Node != "" {
+	if p.stopsFirst(sv, sp.slot) && sp.stale.Node != "" {
 		p.createAfter(sv, sp, attempt, at)
 		return
 	}
@@ -496,7 +496,7 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 		wait(cmp.Or(writer, afterOld))
 		return
 	}
-	if sv.up.Order == spec.StopFirst || writer.Code != "" {
+	if p.stopsFirst(sv, sp.slot) || writer.Code != "" {
 		switch {
 		case sp.stale != nil && sp.stale.Node != "":
 			why := p.nowhereBut(sv, sp)
@@ -506,7 +506,7 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 			}
 			stopOld(afterOld)
 			return
-		case sp.ending || p.s.occupied(sv.v, sp.slot, t):
+		case sp.ending || p.s.occupied(sv.v, sp.slot, t) || p.runsAlone(sv.v, sp.slot):
 			// One that was lost with its node may run there again, and nobody else ends it.
 			for _, o := range sp.over {
 				if o.Status.State == spec.TaskLost && p.s.mayRun(o) {

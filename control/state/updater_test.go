@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -70,6 +71,10 @@ func updateCluster(t tb, nodes, replicas int, fn func(*spec.ServiceSpec)) (*clus
 	env("1")(&sp)
 	if fn != nil {
 		fn(&sp)
+	}
+	if !sp.NamesOrder(false) && !sp.Job() {
+		sp.Update = cmp.Or(sp.Update, &spec.UpdateConfig{Parallelism: 1})
+		sp.Update.Order = spec.StartFirst
 	}
 	web := c.service(sp)
 	c.settle()

@@ -11,7 +11,7 @@ services:
     depends_on: [api] # nginx looks the name up when it starts
     deploy:
       replicas: 2
-      update_config: {order: start-first, failure_action: rollback}
+      update_config: {failure_action: rollback}
   api:
     image: api:debian
     networks: [backend]
@@ -22,7 +22,7 @@ services:
       db: {condition: service_healthy}
     deploy:
       replicas: 2
-      update_config: {order: start-first, failure_action: rollback}
+      update_config: {failure_action: rollback}
   db:
     image: postgres:debian
     networks: [backend]

@@ -13,8 +13,6 @@ services:
     configs:
       - {source: site, target: /etc/nginx/conf.d/default.conf}
     depends_on: [app1, app2] # nginx looks the names up when it starts
-    deploy:
-      update_config: {order: start-first}
   app1: &app
     image: api:debian
     networks:
@@ -27,7 +25,6 @@ services:
       db: {condition: service_healthy}
     deploy:
       replicas: 2
-      update_config: {order: start-first}
   app2: *app
   db:
     image: postgres:debian

@@ -64,7 +64,7 @@ func TestOrderFlag(t *testing.T) {
 			t.Errorf("%q: inspect has %s", k.args, text)
 		}
 		var out bytes.Buffer
-		if err := view.PrettyService(&out, wire, nil); err != nil || !strings.Contains(out.String(), "Update order:       "+k.order+"\n") {
+		if err := view.PrettyService(&out, wire, nil); err != nil || !strings.Contains(out.String(), "Update order:       "+k.order) {
 			t.Errorf("%q: %v, inspect --pretty has %s", k.args, err, out.String())
 		}
 		d, err := docker.ServiceView(wire, nil)

@@ -95,6 +95,10 @@ func read(ctx context.Context, c *cli.Env) (out outlook.Cluster, _ error) {
 	if out.Services, err = converted(services, err, api.ToService); err != nil {
 		return out, err
 	}
+	tasks, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{})
+	if out.Tasks, err = converted(tasks, err, api.ToTask); err != nil {
+		return out, err
+	}
 	networks, _, err := c.Networks(ctx)
 	if out.Networks, err = converted(networks, err, api.ToNetwork); err != nil {
 		return out, err

@@ -101,7 +101,7 @@ func TestDockersFields(t *testing.T) {
 	if err := PrettyService(&out, svc, ids); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"Name:                web\n", " Replicas:           3 (2 running)\n", " State:              paused\n", " Update order:       start-first\n", " Image:              nginx\n", "CPU 0.5, memory 64MiB", "Networks:            app\n",
+	for _, want := range []string{"Name:                web\n", " Replicas:           3 (2 running)\n", " State:              paused\n", " Update order:       start-first", " Image:              nginx\n", "CPU 0.5, memory 64MiB", "Networks:            app\n",
 		"10.0.1.2 on app", " PublishedPort = 8080\n"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("pretty lacks %q:\n%s", want, out.String())

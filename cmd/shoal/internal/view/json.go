@@ -69,8 +69,8 @@ func ToServiceJSON(s *shoalv1.Service, nets client.Names) (ServiceJSON, error) {
 	if out.Previous != nil {
 		out.Previous.Task.RegistryAuth = ""
 	}
-	out.Spec.Update = policyInForce(v.Spec.Update, v.InForce(v.Spec.UpdatePolicy()))
-	out.Spec.Rollback = policyInForce(v.Spec.Rollback, v.InForce(v.Spec.RollbackPolicy()))
+	out.Spec.Update = policyInForce(v.Spec.Update, v.Shown(false))
+	out.Spec.Rollback = policyInForce(v.Spec.Rollback, v.Shown(true))
 	out.Canary, out.Runs = toCanaryJSON(v.Canary, s.Canary), toRunsJSON(v.Runs, s.GetNextRunMs())
 	if u := v.Update; u != nil {
 		out.Update = &updateStatusJSON{*u, Instant(u.StartedAt), Instant(u.CompletedAt)}
@@ -93,7 +93,7 @@ func ToServiceJSON(s *shoalv1.Service, nets client.Names) (ServiceJSON, error) {
 // policyInForce returns a policy as it is stored, or, if the service has another order than
 // that says, as it is in force.
 func policyInForce(stored *spec.UpdateConfig, force spec.UpdateConfig) *spec.UpdateConfig {
-	if force.Order == stored.Policy().Order {
+	if force.Order == "" || force.Order == stored.Policy().Order {
 		return stored
 	}
 	return &force

@@ -52,7 +52,7 @@ func (p pretty) policy(name, order string, v spec.UpdateConfig) {
 	p.line(1, "On failure", v.FailureAction)
 	p.line(1, "Monitoring Period", v.Monitor)
 	p.line(1, "Max failure ratio", v.MaxFailureRatio)
-	p.line(1, order, v.Order)
+	p.line(1, order, cmp.Or(v.Order, "start-first if the replica listens, else stop-first"))
 }
 
 // PrettyService writes a service as 'svc inspect --pretty' shows it.
@@ -117,8 +117,8 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 		}
 	}
 	if v.Spec.HasProgram() {
-		p.policy("UpdateConfig", "Update order", v.InForce(v.Spec.UpdatePolicy()))
-		p.policy("RollbackConfig", "Rollback order", v.InForce(v.Spec.RollbackPolicy()))
+		p.policy("UpdateConfig", "Update order", v.Shown(false))
+		p.policy("RollbackConfig", "Rollback order", v.Shown(true))
 	}
 	if t.Image != "" {
 		p.head("ContainerSpec")

@@ -24,6 +24,7 @@ type Cluster struct {
 	Nodes    []spec.Node
 	Networks []spec.Network
 	Services []spec.Service
+	Tasks    []spec.Task // that are meant to run
 	Copies   []*shoalv1.VolumeCopy
 	Users    []spec.User
 	Shown    *shoalv1.ShowClusterResponse // nil unless an admin asks
@@ -57,6 +58,7 @@ var finders = []struct {
 	{spec.LevelRules, "job-waits", eachService(Cluster.jobWaits)},
 	{spec.LevelRules, "image-first", eachService(Cluster.imageFirst)},
 	{levels.V1_2, "mesh-isolation", Cluster.meshIsolation},
+	{levels.V1_2, "update-order", Cluster.updateOrders},
 }
 
 // Of returns the changes for a cluster. The result is never nil.

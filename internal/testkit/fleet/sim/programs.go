@@ -263,7 +263,7 @@ func (p *programs) Events(context.Context) <-chan runtime.Event { return p.event
 
 func (p *programs) Listening(_ context.Context, id string, _ bool) (s runtime.Sockets, _ error) {
 	t, err := p.get(id)
-	if t.status.State == runtime.Running {
+	if t.status.State == runtime.Running && t.process.Env["LISTEN"] != "0" {
 		s.Serves = 1
 	}
 	return s, err
