@@ -158,6 +158,7 @@ func (b *builder) serviceOn(svc *spec.Service, n *network, v6 bool) {
 			if !b.port(n, owner, p, netip.AddrPortFrom(vip, p.Target)) {
 				continue
 			}
+			b.Add(Steering{V6: v6})
 			b.Add(Route{Addr: vip, Via: n.out[v6], Dev: n.dev})
 			b.Add(Private{Addr: vip})
 			b.nodes(n, v6)

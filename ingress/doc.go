@@ -33,8 +33,8 @@
 //
 // # What else may reach a VIP
 //
-// The host's table lets the host's own programs reach a VIP by a published port
-// only, as package overlay's does for what is forwarded. Ports that a program of
+// The host routes only the packets of published ports to a VIP: see [Steering]. Its other
+// packets to that address go where they would without Shoal. Ports that a program of
 // the host has are not taken from it: see [Holder], and [Kept] for one that it has at a
 // single address.
 //

@@ -20,6 +20,7 @@ func sample() *spec.View {
 const all = `host
   table shoal-ingress, this node is 192.0.2.1
   route_localnet of shonetapp444444
+  routing rules of published ports
   host route 10.93.1.2 via 169.254.176.1 dev shonetapp444444
   private 10.93.1.2
   port 127.0.0.1:8082/tcp to 10.93.1.2:82 with NAT
@@ -76,7 +77,7 @@ func TestDesired(t *testing.T) {
 			"+  port 192.0.2.1:8083/tcp to 169.254.176.1:8082\n+  entry 169.254.176.1:8082/tcp\n+  local balancer 8082/tcp to 10.93.1.10 port 84\n"},
 		"taken by a service": {func(v *spec.View) { v.Sandboxes[0].Ports[0].Published = 8080 },
 			"-  port 8084/tcp to 169.254.176.1:8084\n-  entry 169.254.176.1:8084/tcp\n-  local balancer 8084/tcp to 10.93.1.10 port 84\n"},
-		"IPv6": {func(v *spec.View) { v.Networks = sample().Networks }, "+  table shoal-ingress for IPv6\n" +
+		"IPv6": {func(v *spec.View) { v.Networks = sample().Networks }, "+  table shoal-ingress for IPv6\n+  routing rules of published ports for IPv6\n" +
 			"+  port [::]:8080/tcp to [fd93:1::2]:80\n+  port [::]:8080/udp to [fd93:1::2]:80\n+  port [::]:8081/sctp to [fd93:1::2]:81 with NAT\n" +
 			"+  port [::]:8083/tcp to [fd53:686f:616c::1]:8083\n+  port [::]:8084/tcp to [fd53:686f:616c::1]:8084\n" +
 			"+  host route fd93:1::2 via fd53:686f:616c::1 dev shonetapp444444\n+  private fd93:1::2\n" +

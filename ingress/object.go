@@ -66,10 +66,11 @@ type HostTable struct {
 }
 
 // Localnet lets packets from 127.0.0.1 leave by a way out
-// (net.ipv4.conf.DEV.route_localnet), where they get another source.
+// (net.ipv4.conf.DEV.route_localnet), where they get another source. It also
+// lets the answers of VIPs pass the reverse path filter.
 type Localnet struct{ Dev string }
 
-// Route leads a VIP to its network's ovns, and to nowhere while that is gone.
+// Route, in TableVIPs, leads a VIP to its network's ovns, and to nowhere while that is gone.
 type Route struct {
 	Addr netip.Addr
 	Via  netip.Addr
@@ -187,6 +188,8 @@ type (
 func Is6(o Object) bool {
 	switch o := o.(type) {
 	case HostTable:
+		return o.V6
+	case Steering:
 		return o.V6
 	case Route:
 		return o.Addr.Is6()

@@ -503,12 +503,9 @@ func (c Cluster) targets(src, dst end, nth int) ([]string, *because) {
 		return []string{dst.addr.String()}, nil
 	}
 	if src.task == nil {
-		if dst.svc != nil {
-			for _, v := range dst.svc.Vips {
-				if len(v.Addrs) > 0 {
-					return []string{one(v.Addrs)}, nil
-				}
-			}
+		if dst.svc != nil && len(dst.svc.Vips) > 0 {
+			return nil, &because{"refused at " + src.label + ": programs of a node can't use virtual IPs, only published ports",
+				"trace to NODE:PORT, with a port that is published (see 'shoal svc ls')"}
 		}
 		if dst.task != nil {
 			for _, a := range dst.task.Attachments {

@@ -176,7 +176,7 @@ func repair(t *testing.T, w World) {
 			t.Fatalf("%s deleted: one pass leaves %s", o, ops[0])
 		}
 	}
-	for _, kind := range []string{"HostTable", "Localnet", "Route", "Private", "Port", "Table", "Node", "Entry", "Local"} {
+	for _, kind := range []string{"HostTable", "Localnet", "Steering", "Route", "Private", "Port", "Table", "Node", "Entry", "Local"} {
 		if !broken["ingress."+kind] {
 			t.Errorf("no %s was broken", kind)
 		}

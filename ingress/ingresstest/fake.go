@@ -205,7 +205,7 @@ func (f *Fake) put(target ingress.Object) error {
 		err = device(o.Dev)
 	case ingress.Route:
 		err = device(o.Dev)
-	case ingress.Relay, ingress.Hop:
+	case ingress.Relay, ingress.Hop, ingress.Steering:
 	case ingress.Private, ingress.Kept, ingress.Port, ingress.Floating, ingress.Alias:
 		err = needs(ingress.HostTable{})
 	case ingress.Node, ingress.Entry, ingress.Local, ingress.Bound, ingress.Exit, ingress.Direct:

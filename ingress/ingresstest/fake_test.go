@@ -54,7 +54,7 @@ func TestFakeLoses(t *testing.T) {
 	w.f.DelWay(want.Ways[0].Netns)
 	for _, o := range w.f.Dump().Objects() {
 		switch o.(type) {
-		case ingress.HostTable, ingress.Port, ingress.Private:
+		case ingress.HostTable, ingress.Port, ingress.Private, ingress.Steering:
 		default:
 			t.Errorf("outlives its network: %s", o)
 		}

@@ -57,7 +57,9 @@ func (w world) Break(o ingress.Object) bool {
 	case ingress.Localnet:
 		w.in(o, "sysctl -qw net.ipv4.conf.%s.route_localnet=0", o.Dev)
 	case ingress.Route:
-		w.in(o, "ip route del %s dev %s", o.Addr, o.Dev)
+		w.in(o, "ip route del %s dev %s table %d", o.Addr, o.Dev, ingress.TableVIPs)
+	case ingress.Steering:
+		w.in(o, "ip %s rule del table %d", map[bool]string{false: "-4", true: "-6"}[o.V6], ingress.TableVIPs)
 	case ingress.Private:
 		w.in(o, "nft delete element %s %s private { %s }", ip, table, o.Addr)
 	case ingress.Kept:
@@ -99,7 +101,7 @@ func (w world) Empty(t *testing.T) {
 		}
 	}
 	for l := range strings.Lines(all.String()) {
-		if strings.Contains(l, "-ingress") || strings.Contains(l, "fwmark") || strings.Contains(l, "10.93.") || strings.Contains(l, "fd93:") || strings.Contains(l, "169.254.6") {
+		if strings.Contains(l, "-ingress") || strings.Contains(l, "fwmark") || strings.Contains(l, "proto 84") || strings.Contains(l, "10.93.") || strings.Contains(l, "fd93:") || strings.Contains(l, "169.254.6") {
 			t.Errorf("left: %s", l)
 		}
 	}
@@ -150,8 +152,10 @@ func TestBroken(t *testing.T) {
 		{host, "nft add element ip " + table + " ports { tcp . 99 : 10.93.1.9 . 1 }"},
 		{host, "nft delete element ip " + table + " nat { sctp . 8081 }"},
 		{host, "nft flush map ip " + table + " ports"},
-		{host, "ip route flush proto 84"},
-		{host, "ip route del unreachable 10.93.1.2 metric 16777216"},
+		{host, "ip route flush table all proto 84"},
+		{host, fmt.Sprint("ip route del unreachable 10.93.1.2 metric 16777216 table ", ingress.TableVIPs)},
+		{host, "ip rule del pref 32768"},
+		{host, "ip rule add pref 100 lookup 7"},
 		{host, "sysctl -qw net.netfilter.nf_conntrack_tcp_timeout_established=600"},
 		{ovns, "nft delete table ip " + ingress.NetnsTable},
 		{ovns, "nft flush map ip " + ingress.NetnsTable + " nodes"},
@@ -161,7 +165,7 @@ func TestBroken(t *testing.T) {
 		{ovns, "nft flush chain ip " + ingress.NetnsTable + " zones"},
 		{host, "nft flush map ip6 " + table + " ports"},
 		{host, "nft delete table ip6 " + table},
-		{host, "ip -6 route flush proto 84"},
+		{host, "ip -6 route flush table all proto 84"},
 		{ovns, "nft flush chain ip6 " + ingress.NetnsTable + " zones"},
 		{ovns, "ip rule flush"},
 		{ovns, "ip route flush table 1399324674"}, // ingress.TableBase + 2
@@ -207,9 +211,9 @@ func TestForeign(t *testing.T) {
 		t.Errorf("a stranger's objects were\n%s\nand are\n%s", before, after)
 	}
 	// A route of another's where ours should be.
-	run(t, "ip -n %s route add 10.93.1.2 dev u0", w.n.ns)
+	run(t, "ip -n %s route add 10.93.1.2 dev u0 table %d", w.n.ns, ingress.TableVIPs)
 	_, err := ingresstest.Pass(t, d, ingress.Desired(w.View()))
-	if err == nil || !strings.Contains(err.Error(), "not Shoal's") {
+	if err == nil || !strings.Contains(err.Error(), "not this agent's") {
 		t.Errorf("a stranger's route: %v", err)
 	}
 }

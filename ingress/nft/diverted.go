@@ -14,8 +14,8 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
-// diverted reports routing rules that take the packets for tasks or virtual IPs away from their egress link, as those of
-// VPNs do. A rule's table may cover only one subnet, so each address is looked up. A rule is reported once.
+// diverted reports routing rules that take the packets for tasks away from their egress link, as those of VPNs do.
+// A rule is reported once.
 func diverted() ([]string, error) {
 	ways, err := egressWays()
 	if err != nil {
@@ -34,10 +34,7 @@ func diverted() ([]string, error) {
 		if rule == nil || slices.Contains(advised, rule.Advice()) {
 			continue
 		}
-		effect := "this node's tasks, so its published ports don't work, and tasks don't reach the outside"
-		if w.vip {
-			effect = fmt.Sprintf("the virtual IP %s, so its published ports don't work on this node", w.to)
-		}
+		const effect = "this node's tasks, so its published ports don't work, and tasks don't reach the outside"
 		advised = append(advised, rule.Advice())
 		out = append(out, fmt.Sprintf("%s takes the packets for %s", rule, effect)+ingress.BeforeAdvice+rule.Advice())
 	}
@@ -48,10 +45,9 @@ func diverted() ([]string, error) {
 type egressWay struct {
 	to  netip.Addr
 	dev int
-	vip bool // or else the link's other end
 }
 
-// egressWays lists the other ends of the egress links, and then the virtual IPs that the host has routes to.
+// egressWays lists the other ends of the egress links.
 func egressWays() ([]egressWay, error) {
 	links, err := nl.Dump(netlink.LinkList)
 	if err != nil {
@@ -70,11 +66,5 @@ func egressWays() ([]egressWay, error) {
 		other[3] ^= 1 // of a /31
 		out = append(out, egressWay{to: addrOf(other), dev: l.Attrs().Index})
 	}
-	routes, err := vipRoutes(true)
-	for _, r := range routes {
-		if r.Type == unix.RTN_UNICAST {
-			out = append(out, egressWay{to: r.Dst.Addr(), dev: r.Dev, vip: true})
-		}
-	}
-	return out, err
+	return out, nil
 }

@@ -4,18 +4,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
 )
 
-// A VPN's table may cover everything, or only the subnet of a network. The advised command must end the warning.
+// A VPN's table may cover everything. The advised command must end the warning.
 func TestRulesThatDivertPublishedPorts(t *testing.T) {
 	needKernel(t)
 	for _, c := range []struct{ name, flag, route, want string }{
 		{"another subnet", "-4", "10.7.0.0/16", ""},
 		{"everything", "-4", "default", "tasks don't reach the outside"},
-		{"a network's subnet", "-4", "10.0.0.0/16", "the virtual IP 10.0.1.2"},
-		{"everything of IPv6", "-6", "default", "the virtual IP fd00:1::2"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ns := nltest.Prefix(t, "ingv")
@@ -26,8 +23,6 @@ func TestRulesThatDivertPublishedPorts(t *testing.T) {
 			} {
 				run(t, "ip -n %s %s", ns, line)
 			}
-			run(t, "ip -n %s route add 10.0.1.2 via 169.254.176.3 proto %d", ns, ingress.RouteProtocol)
-			run(t, "ip -n %s route add fd00:1::2 via fe80::2 dev sho1 proto %d", ns, ingress.RouteProtocol)
 			d := New(Config{Instance: "ingv", HostNetns: ns})
 			got, err := d.Blocked(t.Context())
 			if err != nil || (got == nil) != (c.want == "") || !strings.Contains(strings.Join(got, "\n"), c.want) {

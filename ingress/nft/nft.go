@@ -5,8 +5,8 @@
 //
 //	nftables   a table of our own in each namespace
 //	route      protocol 84 (ingress.RouteProtocol)
-//	rule       in an ovns, protocol 84
-//	sysctl     route_localnet of a device of the overlay
+//	rule       protocol 84
+//	sysctl     route_localnet, src_valid_mark and rp_filter of a device of the overlay
 //	device     the relay, by its name and alias
 //	delivery   routes and rules of floating addresses on the host, protocol 85
 //
@@ -162,8 +162,11 @@ func (d *Dataplane) observeHost(want, here ingress.State, seen *observation) err
 	}
 	for _, w := range want.Ways {
 		v, err := nl.Sysctl(localnetKey(w.Dev))
-		if err == nil && v == "1" {
-			have.Add(ingress.Localnet{Dev: w.Dev})
+		if err != nil || v != "1" {
+			continue
+		}
+		if o := (ingress.Localnet{Dev: w.Dev}); want.Get(o.Key()) == nil || len(linkSettings(w.Dev)) == 0 {
+			have.Add(o)
 		}
 	}
 	err := d.reread("", here, seen, func(have *ingress.State) error {
@@ -453,11 +456,16 @@ func (d *Dataplane) put(o ingress.Object) error {
 		}
 		return err
 	case ingress.Localnet:
-		err := nl.SetSysctl(localnetKey(o.Dev), "1")
+		var err error
+		for key, value := range linkSettings(o.Dev) {
+			err = cmp.Or(err, nl.SetSysctl(key, value))
+		}
 		if errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("device %s does not exist yet", o.Dev)
 		}
 		return err
+	case ingress.Steering:
+		return famOf(o).putSteering()
 	case ingress.Route:
 		return putRoute(d.cfg.Instance, o)
 	case ingress.Private:
@@ -518,6 +526,8 @@ func (d *Dataplane) del(o ingress.Object) error {
 		return famOf(o).delTable(d.table)
 	case ingress.Localnet:
 		return nl.SetSysctl(localnetKey(o.Dev), "0")
+	case ingress.Steering:
+		return famOf(o).delSteering()
 	case ingress.Route:
 		return delRoute(o)
 	case ingress.Private:

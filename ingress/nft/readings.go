@@ -24,7 +24,7 @@ func sortWant(want ingress.State) sortedWant {
 	}
 	want.Each(func(o ingress.Object) {
 		switch o := o.(type) {
-		case ingress.Private, ingress.Entry, ingress.Route:
+		case ingress.Private, ingress.Entry, ingress.Route, ingress.Steering:
 		case ingress.Port:
 			if !want.Lent(o) {
 				out.ports = append(out.ports, o)
@@ -123,11 +123,11 @@ func (d *Dataplane) reread(netns string, want ingress.State, seen *observation, 
 	return nil
 }
 
-// rereadRoutes adds the host's routes to VIPs. It reads them again when the host's routes or devices have changed.
+// rereadRoutes adds the host's routes to VIPs. It reads them again when the host's routes, rules or devices have changed.
 func (d *Dataplane) rereadRoutes(want ingress.State, seen *observation) error {
 	stamp, ok := d.cfg.Notices.At(d.cfg.HostNetns, "")
 	r, now := d.routes, time.Now()
-	if !ok || r == nil || now.After(r.due) || stamp.Since(r.stamp)&(nl.Links|nl.Addrs|nl.Routes) != 0 ||
+	if !ok || r == nil || now.After(r.due) || stamp.Since(r.stamp)&(nl.Links|nl.Addrs|nl.Routes|nl.Policies) != 0 ||
 		!slices.Equal(r.want.Ways, want.Ways) {
 		d.routes, r = nil, &reading{stamp: stamp, want: ingress.State{Ways: want.Ways}}
 		if err := observeRoutes(d.cfg.Instance, want, &r.have); err != nil {

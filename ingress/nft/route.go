@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -36,10 +37,13 @@ func ourRoutes(brief bool) ([]nl.Route, error) {
 }
 
 // vipRoutes lists the host's routes to VIPs. A route to more than one address is another program's, whatever its protocol.
+// One in the main table is to be moved.
 func vipRoutes(brief bool) ([]nl.Route, error) {
 	rs, err := ourRoutes(brief)
-	return slices.DeleteFunc(rs, func(r nl.Route) bool { return r.Table != unix.RT_TABLE_MAIN || !r.Dst.IsSingleIP() }), err
+	return slices.DeleteFunc(rs, func(r nl.Route) bool { return !slices.Contains(vipTables, r.Table) || !r.Dst.IsSingleIP() }), err
 }
+
+var vipTables = []int{ingress.TableVIPs, unix.RT_TABLE_MAIN}
 
 // missing tells whether an error says that the kernel has no IPv6 (ipv6.disable=1), so that
 // there is nothing of it.
@@ -52,7 +56,7 @@ func (f fam) missing(err error) bool {
 func observeRoutes(instance string, want ingress.State, have *ingress.State) error {
 	rs, err := vipRoutes(true)
 	if len(rs) == 0 {
-		return err
+		return cmp.Or(err, observeSteering(want, false, have))
 	}
 	devs := map[int]string{}
 	for _, w := range want.Ways {
@@ -60,7 +64,9 @@ func observeRoutes(instance string, want ingress.State, have *ingress.State) err
 			devs[l.Attrs().Index] = w.Dev
 		}
 	}
+	all := len(rs)
 	rs = ownRoutes(instance, rs, devs)
+	misplaced := map[netip.Addr]bool{}
 	found := make(map[netip.Addr]ingress.Route, len(rs)/2)
 	fallback := make(map[netip.Addr]bool, len(rs)/2)
 	for _, r := range rs {
@@ -73,19 +79,22 @@ func observeRoutes(instance string, want ingress.State, have *ingress.State) err
 			o.Via, o.Dev = r.Via, devs[r.Dev]
 		}
 		found[a] = o
+		if r.Table != ingress.TableVIPs {
+			misplaced[a] = true
+		}
 	}
 	for a, o := range found {
-		if !fallback[a] {
+		if !fallback[a] || misplaced[a] {
 			o.Dev = ""
 		}
 		have.Add(o)
 	}
-	return nil
+	return observeSteering(want, len(rs) < all, have)
 }
 
 func putRoute(instance string, o ingress.Route) error {
 	unreachable := &netlink.Route{Dst: hostNet(o.Addr), Type: unix.RTN_UNREACHABLE, Priority: ingress.MetricUnreachable,
-		Protocol: ingress.RouteProtocol, Table: unix.RT_TABLE_MAIN}
+		Protocol: ingress.RouteProtocol, Table: ingress.TableVIPs}
 	if err := netlink.RouteReplace(unreachable); err != nil {
 		return fmt.Errorf("add unreachable route to %s: %w", o.Addr, err)
 	}
@@ -93,7 +102,7 @@ func putRoute(instance string, o ingress.Route) error {
 	if err != nil {
 		return fmt.Errorf("route to %s: device %s: %w", o.Addr, o.Dev, err)
 	}
-	r := &netlink.Route{Dst: hostNet(o.Addr), Gw: o.Via.AsSlice(), LinkIndex: l.Attrs().Index, Protocol: ingress.RouteProtocol, Table: unix.RT_TABLE_MAIN}
+	r := &netlink.Route{Dst: hostNet(o.Addr), Gw: o.Via.AsSlice(), LinkIndex: l.Attrs().Index, Protocol: ingress.RouteProtocol, Table: ingress.TableVIPs}
 	err = netlink.RouteAdd(r)
 	if nl.Exists(err) {
 		rs, lerr := vipRoutes(true)
@@ -107,21 +116,26 @@ func putRoute(instance string, o ingress.Route) error {
 			}
 		}
 		if nl.Exists(err) {
-			return fmt.Errorf("the host has a route to %s that is not Shoal's: remove it with 'ip route del %s', or give the network another subnet", o.Addr, o.Addr)
+			return fmt.Errorf("routing table %d has a route to %s that is not this agent's: give the network another subnet", r.Table, o.Addr)
 		}
 	}
 	if err != nil {
 		return fmt.Errorf("add route to %s via %s dev %s: %w", o.Addr, o.Via, o.Dev, err)
 	}
-	return nil
+	return delRouteIn(unix.RT_TABLE_MAIN, o)
 }
 
-// delRoute deletes all our routes to an address. Each request takes one of them.
+// delRoute deletes all our routes to an address.
 func delRoute(o ingress.Route) error {
+	return cmp.Or(delRouteIn(ingress.TableVIPs, o), delRouteIn(unix.RT_TABLE_MAIN, o))
+}
+
+// delRouteIn deletes those in one table. Each request takes one of them.
+func delRouteIn(table int, o ingress.Route) error {
 	const most = 100 // the next pass takes the rest
 	for range most {
 		err := netlink.RouteDel(&netlink.Route{Dst: hostNet(o.Addr), Scope: netlink.SCOPE_NOWHERE,
-			Protocol: ingress.RouteProtocol, Table: unix.RT_TABLE_MAIN})
+			Protocol: ingress.RouteProtocol, Table: table})
 		if nl.Absent(err) {
 			break
 		} else if err != nil {
@@ -131,15 +145,19 @@ func delRoute(o ingress.Route) error {
 	return nil
 }
 
-// delRoutes deletes all of the host's routes to VIPs.
+// delRoutes deletes all of the host's routes to VIPs, and their rules unless another agent has such routes.
 func delRoutes(instance string) error {
 	rs, err := vipRoutes(false)
-	for _, r := range ownRoutes(instance, rs, nil) {
+	all, own := len(rs), ownRoutes(instance, rs, nil)
+	for _, r := range own {
 		if err := r.Delete(); err != nil && !nl.Absent(err) {
 			return fmt.Errorf("delete route to %s: %w", r.Dst, err)
 		}
 	}
-	return err
+	if err != nil || len(own) < all {
+		return err
+	}
+	return errors.Join(fam(false).delSteering(), fam(true).delSteering())
 }
 
 // ---- ovns ----

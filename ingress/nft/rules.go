@@ -221,10 +221,10 @@ func hostRules(o ingress.HostTable) nft.Ruleset {
 			&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.nft()), RegAddrMin: 1},
 		}},
 	)
-	us := translate
+	us := slices.Concat(translate[:2], []nft.Rule{steer}, translate[2:], []nft.Rule{unsteer}) // see steeringChains
 	if f {
 		// The kernel has no route_localnet for IPv6: what is sent to ::1 would get no answer.
-		us = append([]nft.Rule{r(daddr(loopback), nft.Return)}, translate...)
+		us = append([]nft.Rule{r(daddr(loopback), nft.Return)}, us...)
 	}
 	rs := nft.Ruleset{
 		Family: f.nft(),
@@ -238,13 +238,14 @@ func hostRules(o ingress.HostTable) nft.Ruleset {
 			{Name: setKept, Key: addrPortType},
 		},
 		Chains: []nft.Chain{
-			nft.At(reserved.Loopback, r(daddr(loopback), nft.IIF(way), nft.Drop)),
+			nft.At(reserved.Loopback, r(daddr(loopback), nft.IIF(way), nft.Drop), f.steerAnswers()),
 			nft.At(reserved.Publish, append([]nft.Rule{r(daddr(loopback), nft.Return)}, translate...)...),
 			nft.At(reserved.PublishUs, us...),
 			nft.At(reserved.Private, r(nft.OIF(way), f.daddrIn(setPrivate), ctNotDNAT, f.reject())),
 			nft.At(reserved.SNAT, post...),
 		},
 	}
+	rs.Chains = append(rs.Chains, f.steeringChains()...)
 	if o.Floating {
 		addFloating(&rs, o)
 		prepend(&rs, reserved.SNAT, aliasRules(o)...)

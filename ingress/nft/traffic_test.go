@@ -444,7 +444,7 @@ func TestBeside(t *testing.T) {
 		run(t, "ip netns exec %s nft delete table ip shoal-%s-ingress", n.ns, n.instance)
 		run(t, "ip netns exec %s nft delete table ip shoal-ingress", n.ovns())
 		run(t, "ip netns exec %s nft delete table ip shoal-ingress", l.nodes[1].ovns())
-		run(t, "ip -n %s route del %s", n.ns, vip4)
+		run(t, "ip -n %s route del %s table %d", n.ns, vip4, ingress.TableVIPs)
 		l.apply()
 		if err := c.echo("still here"); err != nil {
 			t.Errorf("a connection does not outlive damage that was mended: %v", err)

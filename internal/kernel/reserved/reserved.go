@@ -101,7 +101,7 @@ var (
 	CountRefused = Hook{Network, TableVIP, "count-refused", Filter, Input, 150, "counts connections to a virtual IP without replicas, after IPVS"}
 
 	// Package ingress/nft.
-	Loopback  = Hook{Host, TablePublish, "loopback", Filter, Prerouting, -300, "drops packets from tasks to 127.0.0.0/8"}
+	Loopback  = Hook{Host, TablePublish, "loopback", Filter, Prerouting, -300, "drops packets from tasks to 127.0.0.0/8; marks the answers of virtual IPs for reverse path filters"}
 	Publish   = Hook{Host, TablePublish, "prerouting", NAT, Prerouting, -105, "sends published ports to their virtual IP, before Docker's and firewalld's rules"}
 	PublishUs = Hook{Host, TablePublish, "output", NAT, Output, -105, "the same for the node's own programs"}
 	Private   = Hook{Host, TablePublish, "private", Filter, Output, 0, "keeps the node's programs from virtual IPs, but for published ports"}
@@ -111,6 +111,11 @@ var (
 	Errors    = Hook{Network, TableIngress, "errors", Route, Output, -150, "sends ICMP errors back by the node that the connection entered by"}
 	ToLocal   = Hook{Network, TableIngress, "local-tasks", NAT, Prerouting, -105, "balances ports published in mode local among this node's tasks"}
 	NoReplica = Hook{Network, TableIngress, "refuse", Filter, Input, 0, "refuses published ports without replicas"}
+
+	Steer   = Hook{Host, TablePublish, "steer", Filter, Prerouting, 200, "marks the packets of published ports for the routing table of virtual IPs"}
+	SteerUs = Hook{Host, TablePublish, "steer-own", Filter, Output, -110, "the same for the node's own programs"}
+	Steered = Hook{Host, TablePublish, "steered", Filter, Forward, -400, "removes that mark, before other programs' rules"}
+	Astray  = Hook{Host, TablePublish, "astray", Filter, Postrouting, 290, "drops packets of published ports that have missed their network"}
 
 	// These two exist only while a port from 32768 up is published.
 	SourcePorts    = Hook{Host, TablePublish, "source-ports", NAT, Postrouting, 96, "keeps packets to the outside off published ports"}
@@ -154,6 +159,7 @@ var (
 // Hooks lists all of them.
 var Hooks = []Hook{Source, Entry, Inside, Self, Gateway, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Asked, Answered, Policy,
 	Balance, Refuse, Hairpin, TakeOver, Choose, Chosen, IPVSErrors, FromIPVS, Show, Shown, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, SourcePorts, SourcePortsOut,
+	Steer, SteerUs, Steered, Astray,
 	ProxySource, ProxySlots, Copy, Outer, OuterOrders, KeepNAT,
 	HostAsked, HostAnswered, HostAsked6, HostAnswered6,
 	ToBackend, NoBackend, BackendInside, BackendHere,
@@ -236,6 +242,11 @@ const (
 	ProtoFloating = 85
 	RuleFloating  = 990
 	TableFloating = 0x53690000
+	// TableVIPs has the host's routes to virtual IPs. The rule for MarkToVIP has the priority RuleVIPs, or the one before
+	// all other programs' rules. RuleVIPsLast comes after the kernel's own rules.
+	TableVIPs    = 0x536b0000
+	RuleVIPs     = 32765
+	RuleVIPsLast = 32768
 	// MetricUnreachable yields to whatever else there is for the same prefix.
 	MetricUnreachable = 1 << 24
 )
@@ -263,6 +274,9 @@ const MarkCounted uint32 = 0x10000
 // MarkFloating marks packets in the host's namespace that a former holder takes. In a network's namespace,
 // it and the holder's number mark connections with an egress address.
 const MarkFloating uint32 = 0x30000000
+
+// MarkToVIP is a bit in the mark of a published port's packets while the host routes them.
+const MarkToVIP uint32 = 0x2000000
 
 // Value is a name or number that is no hook.
 type Value struct {
@@ -324,6 +338,10 @@ var Values = []Value{
 	{"mark", Network, MarkBypass, "and 1 to 4: packets between two programs of the host bypass; 5: answers in a connection that only the programs know; " +
 		"6 to 11: packets to and from plain TCP; 12 and 13: to and from WireGuard"},
 	{"mark", Host, MarkPlainEnter, "and 0 or 1: packets on lo by which the agent enters or removes an outer connection of plain TCP"},
+	{"mark", Host, MarkToVIP, "a bit of the packets of published ports, while the host routes them"},
+	{"routing table", Host, uint32(TableVIPs), "leads these packets to their virtual IPs"},
+	{"rule priority", Host, RuleVIPs, "or just before all rules of other programs: leads them to that table"},
+	{"rule priority", Host, RuleVIPsLast, "leads ICMP errors to that table on a node without a default route"},
 	{"conntrack zone", Network, 1, "to 16382: connections that entered by the node of this number"},
 	{"routing table", Network, TableReplies, "and a node's number: replies to connections that entered by the node"},
 	{"rule priority", Network, RuleReplies, "leads replies to the node's routing table"},
