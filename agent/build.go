@@ -70,6 +70,7 @@ func (m *member) buildControl() {
 	})
 	m.fwd = control.NewForwarder(control.ForwarderConfig{
 		NodeID: id.NodeID, Peer: m.peer, Managers: m.directory.ManagerAddrs, NameAt: m.directory.NameAt, Log: m.log,
+		Workers: m.directory.LivingWorkers, AddrOf: m.directory.ControlAddr,
 		Patience: func(usual time.Duration) time.Duration { return m.assigned.Get().Patience(usual) },
 		Fault:    func() error { return m.manager.Fault() },
 	})

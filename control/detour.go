@@ -5,18 +5,49 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"slices"
+	"time"
 
 	"github.com/shoalnet/shoal/control/internal/ownport"
 	"github.com/shoalnet/shoal/control/internal/relay"
 	"github.com/shoalnet/shoal/peer"
 )
 
-// This file has what a node does when it reaches some managers, but not the leader.
+// This file has what a node does when it reaches other nodes, but not the leader.
 
-// withRelays returns a request whose connection to the leader may pass another manager.
+// withRelays returns a request whose connection to the leader may pass another node.
 func (f *Forwarder) withRelays(r *http.Request) *http.Request {
-	d := relay.Dialer{Direct: peer.DialTCP, Leads: f.takesForLeader, Managers: f.cfg.Managers, Do: f.do}
+	d := relay.Dialer{Direct: peer.DialTCP, Leads: f.takesForLeader, Managers: f.cfg.Managers, Workers: f.workersFor, Do: f.askRelay}
 	return r.WithContext(peer.WithDialer(r.Context(), d.Dial))
+}
+
+// askRelay sends a request to a manager by its address, or to a worker by its ID.
+func (f *Forwarder) askRelay(r *http.Request) (*http.Response, error) {
+	if r.URL.Port() == "" {
+		return f.byID.Do(r)
+	}
+	return f.do(r)
+}
+
+// workersFor returns the workers to ask for a connection to a manager. Managers are the better relays, so it returns none
+// while another manager may help.
+func (f *Forwarder) workersFor(addr string) []string {
+	managers := f.cfg.Managers()
+	if !slices.Contains(managers, addr) || len(managers) > 1 && f.relaysTo() != "" {
+		return nil
+	}
+	return f.workers.Pick(addr, time.Now())
+}
+
+// relaysTo returns the address of the leader that this node follows, or "".
+func (f *Forwarder) relaysTo() string {
+	f.mu.Lock()
+	manager, known := f.manager, f.leader
+	f.mu.Unlock()
+	if manager != nil {
+		return f.followed()
+	}
+	return known
 }
 
 // takesForLeader reports whether this node's calls go to the manager at an address.

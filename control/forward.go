@@ -51,6 +51,9 @@ type ForwarderConfig struct {
 	Peer *peer.Peer
 	// Managers are control addresses to ask, HOST:PORT.
 	Managers func() []string
+	// Workers returns the IDs of the other workers that this node hears, and AddrOf a node's control address. Both may be nil.
+	Workers func() []string
+	AddrOf  func(id string) (string, error)
 	// NameAt returns the name of the node with a control address, or "". It may be nil.
 	NameAt func(addr string) string
 	// Wait is for how long a call waits for a leader to be found. 0: 10 s.
@@ -77,6 +80,8 @@ type Forwarder struct {
 	search    singleflight.Group // for the leader
 	fruitless fruitless
 	relay     relay.Server
+	workers   relay.Workers
+	byID      *http.Client           // calls them
 	refusal   atomic.Pointer[string] // why this node and the managers it asked last don't know each other; nil: they do
 	removed   atomic.Bool            // a manager said last that this node is no longer in the cluster
 	attaching chan struct{}          // one element for each call about attached containers in progress
@@ -104,7 +109,8 @@ func NewForwarder(cfg ForwarderConfig) *Forwarder {
 	f := &Forwarder{cfg: cfg, client: cfg.Peer.Managers(), patient: cfg.Peer.PatientManagers(), replaced: make(leader.Bell),
 		attaching: make(chan struct{}, maxAttachCalls)}
 	f.tenure, f.endTenure = context.WithCancel(context.Background())
-	f.relay.Leader, f.relay.Connect = f.followed, cfg.Peer.Connect
+	f.relay.Leader, f.relay.Connect = f.relaysTo, cfg.Peer.Connect
+	f.workers.Alive, f.byID = cfg.Workers, cfg.Peer.NodesBy(cfg.AddrOf)
 	return f
 }
 

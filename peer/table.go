@@ -40,7 +40,7 @@ func declaredRules() map[string]Rule {
 // LeaderPath answers with the leader's control address as a node knows it.
 const LeaderPath = "/shoal.v1.Control/leader"
 
-// RelayPath is where a manager connects a node to the leader.
+// RelayPath is where a node connects another to the leader.
 const RelayPath = "/shoal.v1.Control/relay"
 
 // KnockPath is where a node answers [Knock].

@@ -1,7 +1,7 @@
-// Package relay takes a node's connection to the leader through another manager, when the direct way is cut.
+// Package relay takes a node's connection to the leader through another node, when the direct way is cut.
 //
-// The manager only copies bytes. TLS still ends at the node and at the leader, so the manager can neither read a call
-// nor make one in the node's name.
+// That node only copies bytes. TLS still ends at the caller and at the leader, so the relay can neither read a call
+// nor make one in the caller's name.
 package relay
 
 import (
@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/shoalnet/shoal/peer"
@@ -33,7 +34,10 @@ type Dialer struct {
 	// Leads reports whether the manager at an address is taken for the leader.
 	Leads    func(addr string) bool
 	Managers func() []string // returns the control addresses
-	Do       func(*http.Request) (*http.Response, error)
+	// Workers returns the IDs of the workers to ask for a manager. It may be nil.
+	Workers func(addr string) []string
+	// Do sends a request to the manager or the worker in its URL.
+	Do func(*http.Request) (*http.Response, error)
 }
 
 type attempt struct {
@@ -42,7 +46,7 @@ type attempt struct {
 	direct bool
 }
 
-// Dial connects to a manager. If that is the leader and doesn't answer, Dial asks the other managers to connect. Its
+// Dial connects to a manager. If that is the leader and doesn't answer, Dial asks other nodes to connect. Its
 // error is always that of the direct way.
 func (d Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if at, err := netip.ParseAddrPort(addr); err != nil || spec.InMesh(at.Addr()) { // the mesh has relays of its own
@@ -67,13 +71,8 @@ func (d Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	late := time.After(headStart)
 	detour := func() {
 		late = nil
-		if !d.Leads(addr) {
-			return
-		}
-		for _, via := range d.Managers() {
-			if via != addr {
-				try(false, func() (net.Conn, error) { return d.through(ctx, via, addr) })
-			}
+		for _, via := range d.relays(addr) {
+			try(false, func() (net.Conn, error) { return d.through(ctx, via, addr) })
 		}
 	}
 	try(true, func() (net.Conn, error) { return d.Direct(ctx, addr) })
@@ -103,7 +102,18 @@ func (d Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return nil, failure
 }
 
-// through asks the manager at via for a connection to the leader. The connection outlasts ctx.
+// relays returns the nodes to ask for a connection to a manager.
+func (d Dialer) relays(addr string) (out []string) {
+	if d.Leads(addr) {
+		out = slices.DeleteFunc(slices.Clone(d.Managers()), func(via string) bool { return via == addr })
+	}
+	if d.Workers != nil {
+		out = append(out, d.Workers(addr)...)
+	}
+	return out
+}
+
+// through asks the node via for a connection to the leader. The connection outlasts ctx.
 func (d Dialer) through(ctx context.Context, via, leader string) (net.Conn, error) {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	keep := context.AfterFunc(ctx, end)
@@ -139,12 +149,12 @@ func (d Dialer) ask(ctx context.Context, via, leader string, sent io.ReadCloser)
 	}
 	if resp.StatusCode != http.StatusOK {
 		_ = resp.Body.Close()
-		return nil, fmt.Errorf("manager %s answered %s", via, resp.Status)
+		return nil, fmt.Errorf("node %s answered %s", via, resp.Status)
 	}
 	return resp, nil
 }
 
-// relayed is a connection inside a request to a manager.
+// relayed is a connection inside a request to another node.
 type relayed struct {
 	net.Conn
 	end context.CancelFunc

@@ -10,11 +10,11 @@ import (
 	"github.com/shoalnet/shoal/peer"
 )
 
-// perNode bounds the connections that one node has through a manager. The leader counts them as that manager's until
+// perNode bounds the connections that one node has through another. The leader counts them as the relay's until
 // they have shown a certificate.
 const perNode = 4
 
-// Server connects nodes to the leader that its manager follows, and to nothing else.
+// Server connects nodes to the leader that its own node follows, and to nothing else.
 type Server struct {
 	// Leader returns that leader's control address, or "".
 	Leader  func() string
