@@ -206,7 +206,7 @@ func (w plainLab) keepsLastData(lengthen func(way string, by time.Duration)) {
 	}
 }
 
-// resetsWithoutData: a reset arrives although the data before it is lost, and nothing more is sent.
+// resetsWithoutData: an answer and its reset arrive although the outer connection drops the answer.
 func (w plainLab) resetsWithoutData() {
 	for _, route := range []int{routeFar, routeIPv6, routeOtherNode} {
 		l := w.start(w.routes[route], downward)
@@ -215,7 +215,7 @@ func (w plainLab) resetsWithoutData() {
 		undo := w.obstruct(plainCut{rules: "tcp dport 4789 ip length > 1000 drop"})
 		_, err := l.server.Write(lastAnswer)
 		w.must(errors.Join(err, abort(l.server), l.client.SetDeadline(time.Now().Add(slow(5*time.Second)))))
-		if got, err := io.ReadAll(l.client); errorName(err) != "ECONNRESET" {
+		if got, err := io.ReadAll(l.client); !bytes.Equal(got, lastAnswer) || errorName(err) != "ECONNRESET" {
 			w.Errorf("%s: after a lost answer, the client reads %d bytes and %s", w.routes[route].name, len(got), errorName(err))
 		}
 		undo()

@@ -22,7 +22,8 @@ func Checksum(b []byte) uint16 {
 	return ^uint16(sum + sum>>16)
 }
 
-// TCPChecksum is that of a TCP header without data. addrs has the source's address, and then the destination's.
-func TCPChecksum(addrs, header []byte) uint16 {
-	return Checksum(slices.Concat(addrs, []byte{0, unix.IPPROTO_TCP, 0, byte(len(header))}, header))
+// TCPChecksum is that of a TCP packet. addrs has the source's address, and then the destination's.
+func TCPChecksum(addrs, packet []byte) uint16 {
+	n := len(packet)
+	return Checksum(slices.Concat(addrs, []byte{0, unix.IPPROTO_TCP, byte(n >> 8), byte(n)}, packet, make([]byte, n%2)))
 }

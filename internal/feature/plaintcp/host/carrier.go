@@ -118,6 +118,7 @@ func (h *hub) add(c *carrier, t plaintcp.Terms, v plainConn) error {
 	for h.last = (h.last + 1) % plaintcp.MaxConns; h.carriers[h.last] != nil; {
 		h.last = (h.last + 1) % plaintcp.MaxConns
 	}
+	v.Tail = h.takeTail(c)
 	c.number, v.Link = uint32(h.last), uint32(l.index)
 	inner := v.innerKey()
 	c.outer, c.pair = keyOf(c.remote, c.local, 0, 0), uint64(v.Link)<<32|uint64(v.Node)

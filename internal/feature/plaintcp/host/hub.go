@@ -41,6 +41,7 @@ type hub struct {
 	undo    []func() error // closes what open has made, last first
 	ns      netns.NsHandle
 	devices *netlink.Handle
+	tails   tailOwners
 	packets int // a packet socket, for keepalives and resets
 	hostEnd int // index of reserved.DevPlainHost
 	objects plainObjects

@@ -51,6 +51,7 @@ type plainConn struct {
 	Size      uint32
 	Secret    uint32
 	Reuses    uint32
+	Tail      uint32
 	Leads     uint32
 	Use       uint32
 	Sent      uint32
@@ -75,7 +76,6 @@ type plainConn struct {
 		Tos    uint8
 		_      [3]byte
 	}
-	_         [4]byte
 	HeardAt   uint64
 	DataAt    uint64
 	TunnelAt  uint64
@@ -128,6 +128,14 @@ type plainSpares struct {
 	Numbers [1024]uint16
 }
 
+type plainTail struct {
+	_    structs.HostLayout
+	Span uint64
+	Turn uint32
+	Data [20480]uint8
+	_    [4]byte
+}
+
 type plainTally struct {
 	_         structs.HostLayout
 	Since     uint64
@@ -148,6 +156,7 @@ const (
 	plainMapPlainNumbers       = "plain_numbers"
 	plainMapPlainSpares        = "plain_spares"
 	plainMapPlainStopped       = "plain_stopped"
+	plainMapPlainTails         = "plain_tails"
 	plainMapPlainTallies       = "plain_tallies"
 	plainProgShoalPlainExit    = "shoal_plain_exit"
 	plainProgShoalPlainIn      = "shoal_plain_in"
@@ -223,6 +232,7 @@ type plainMapSpecs struct {
 	PlainNumbers *ebpf.MapSpec `ebpf:"plain_numbers"`
 	PlainSpares  *ebpf.MapSpec `ebpf:"plain_spares"`
 	PlainStopped *ebpf.MapSpec `ebpf:"plain_stopped"`
+	PlainTails   *ebpf.MapSpec `ebpf:"plain_tails"`
 	PlainTallies *ebpf.MapSpec `ebpf:"plain_tallies"`
 }
 
@@ -268,6 +278,7 @@ type plainMaps struct {
 	PlainNumbers *ebpf.Map `ebpf:"plain_numbers"`
 	PlainSpares  *ebpf.Map `ebpf:"plain_spares"`
 	PlainStopped *ebpf.Map `ebpf:"plain_stopped"`
+	PlainTails   *ebpf.Map `ebpf:"plain_tails"`
 	PlainTallies *ebpf.Map `ebpf:"plain_tallies"`
 }
 
@@ -280,6 +291,7 @@ func (m *plainMaps) Close() error {
 		m.PlainNumbers,
 		m.PlainSpares,
 		m.PlainStopped,
+		m.PlainTails,
 		m.PlainTallies,
 	)
 }

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -13,6 +14,9 @@ import (
 
 // longestTrip is the time after which unacknowledged data counts as lost. bpf/conn.h has the same.
 const longestTrip = 500 * time.Millisecond
+
+// smallestSegment is the number of bytes that fit into a packet on every path.
+const smallestSegment = 512
 
 // underway returns plaintcp.Status.Underway. now is of the programs' clock.
 func (v *plainConn) underway(now unix.Timespec) time.Duration {
@@ -30,7 +34,8 @@ func (c *carrier) Release() error {
 	return c.release()
 }
 
-// release gives shoal_plain_release the reset that the programs have held back, once. The hub's lock is held.
+// release gives shoal_plain_release the reset that the programs have held back, once. Before it, it repeats the
+// data that the outer connection may have lost. The hub's lock is held.
 func (c *carrier) release() error {
 	v, err := c.read()
 	if err != nil || v.Held.Count == c.released {
@@ -41,9 +46,19 @@ func (c *carrier) release() error {
 	s.src, s.dst = v.innerKey().ends()
 	arriving, _ := binary.Append(nil, binary.NativeEndian, v.Macs) // an array of numbers
 	err = unix.SetsockoptInt(c.hub.packets, unix.SOL_SOCKET, unix.SO_MARK, int(c.number))
-	if err == nil {
-		err = c.hub.send(loopback, s.frame(slices.Concat(arriving[6:], arriving[:6])))
+	if err != nil {
+		return fmt.Errorf("mark a task's reset: %w", err)
 	}
+	macs := slices.Concat(arriving[6:], arriving[:6])
+	again, lost := s, []byte(nil)
+	again.flags, again.ack = flagACK, v.Acked
+	again.seq, lost = c.hub.unacknowledged(&v)
+	for piece := range slices.Chunk(lost, smallestSegment) {
+		again.data = piece
+		err = cmp.Or(err, c.hub.send(loopback, again.frame(macs)))
+		again.seq += uint32(len(piece))
+	}
+	err = cmp.Or(err, c.hub.send(loopback, s.frame(macs)))
 	if err != nil {
 		return fmt.Errorf("send a task's reset: %w", err)
 	}

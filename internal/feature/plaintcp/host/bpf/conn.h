@@ -66,6 +66,7 @@ struct conn {
 	__u32 size;              // see segment
 	__u32 secret;            // of keepalives
 	__u32 reuses;            // both nodes know offers
+	__u32 tail;              // the number of its tail plus 1; 0: it has none
 	__u32 leads;             // this node's offer wins if two cross
 
 	__u32 use;

@@ -3,6 +3,7 @@
 #include "busy.h"
 #include "conn.h"
 #include "reuse.h"
+#include "tail.h"
 
 char __license[] SEC("license") = "GPL";
 
@@ -67,7 +68,8 @@ static __always_inline bool is_early(const struct conn *c, const struct segment 
 }
 
 // holds keeps a reset back that could overtake data in the outer connection, because nothing repeats data after a reset.
-// The agent sends the reset when that data has arrived or is lost. Of several resets, it sends the furthest.
+// The agent sends the reset when that data has arrived, or after it has repeated that data.
+// Of several resets, it sends the furthest.
 static __always_inline bool holds(struct __sk_buff *skb, struct conn *c, __u32 number, const struct segment *s, __u64 now)
 {
 	if (!within(s->seq, c->sent, NEAR))
@@ -76,8 +78,10 @@ static __always_inline bool holds(struct __sk_buff *skb, struct conn *c, __u32 n
 	// 3.10.7.1). That packet may have taken the tunnel.
 	if (c->held.count && !(s->flags & ACK))
 		has_arrived(c, number, s->seq);
+	// Repeated data is answered, and so brings further resets. These must not end the connection before all is repeated.
 	if (!is_underway(c, now))
-		return false;
+		return c->held.count && after(c->carried, c->arrived) && after(c->held.seq, s->seq) &&
+		       since(now, c->carried_at) < 3 * LONGEST_TRIP;
 	if (!c->held.count || after(s->seq, c->held.seq)) {
 		c->held = (struct reset){c->held.count, s->seq, s->ack, skb->hash, bpf_ntohs(s->tcp.window), s->flags, s->ttl, s->tos};
 		asm volatile("" ::: "memory"); // the agent reads the rest when the count has changed
@@ -144,6 +148,8 @@ int shoal_plain_out(struct __sk_buff *skb)
 				 bpf_htons((s.ttl ^ USUAL_TTL) << 8 | (s.tos & ~ECN_BITS) | tag_of(turn)), OUTER_TTL, s.tos & ECN_BITS};
 	if (turn_of(c) != turn)
 		return give_back(skb);
+	if (fresh && s.data)
+		keep_tail(skb, c, &s, turn);
 	if (!convert(skb, &s, &to))
 		return TC_ACT_SHOT;
 	if (fresh && s.data) {
@@ -154,8 +160,8 @@ int shoal_plain_out(struct __sk_buff *skb)
 	return bpf_redirect_peer(to_host, 0);
 }
 
-// shoal_plain_release is at the ingress of the hub's loopback device. It gives the tunnel a reset that the agent sends
-// there, with its conn's number as the mark. It also sends offers.
+// shoal_plain_release is at the ingress of the hub's loopback device. It gives the tunnel the data and the reset that the
+// agent sends there, with their conn's number as the mark. It also sends offers.
 SEC("tc")
 int shoal_plain_release(struct __sk_buff *skb)
 {
