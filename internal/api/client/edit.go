@@ -96,7 +96,7 @@ func (e *Edit) RemoveLinks(links []string) {
 }
 
 // RemovePorts ends the publishing of ports: by target port, as Docker has it, by both
-// numbers, or by the published one where no target has the number.
+// numbers, or by the published one where no target has the number. A mode or an address must match too.
 func (e *Edit) RemovePorts(rm []string) (err error) {
 	was := proto.CloneOf(e.Service)
 	was.Spec = e.Spec
@@ -175,36 +175,4 @@ func samePort(a, b *shoalv1.Port) bool {
 		return proto.Equal(a, b)
 	}
 	return a.Published == b.Published && a.Protocol == b.Protocol && a.Addr == b.Addr && a.Floating == b.Floating
-}
-
-// WithoutPorts are the published ports of a service that rm does not name. See
-// [Edit.RemovePorts].
-func WithoutPorts(svc *shoalv1.Service, rm []string) ([]*shoalv1.Port, error) {
-	// A dynamic port's number is not in the spec.
-	numbers := map[*shoalv1.Port]uint32{}
-	for i, w := range svc.Spec.Ports {
-		numbers[w] = w.Published
-		if i < len(svc.Ports) {
-			numbers[w] = svc.Ports[i].Published
-		}
-	}
-	left := slices.Clone(svc.Spec.Ports)
-	for _, r := range rm {
-		ps, err := ParsePublish(r, spec.PortIngress)
-		if err != nil {
-			return nil, err
-		}
-		for _, p := range ps {
-			is := func(w *shoalv1.Port) bool {
-				return w.Target == uint32(p.Target) && w.Protocol == p.Protocol && (p.Published == 0 || numbers[w] == uint32(p.Published))
-			}
-			if p.Published == 0 && !slices.ContainsFunc(left, is) {
-				is = func(w *shoalv1.Port) bool { return numbers[w] == uint32(p.Target) && w.Protocol == p.Protocol }
-			}
-			left = slices.DeleteFunc(left, func(w *shoalv1.Port) bool {
-				return is(w) && (p.Floating == "" || w.GetFloating() == p.Floating)
-			})
-		}
-	}
-	return left, nil
 }

@@ -23,6 +23,7 @@ var networkSettings = []setting{
 		rm:   variant{help: "remove a network", offer: complete.NetworksOfService},
 		put:  addNetworks, remove: removeNetworks,
 	},
+	rule{Update, keepsANetwork},
 	list{
 		name: "network-alias", on: tasks, commas: true, attached: true,
 		help: "add an alias on each network (repeatable)",
@@ -106,6 +107,15 @@ func removeNetworks(d *draft, networks []string) error {
 		})
 	}
 	return nil
+}
+
+// keepsANetwork refuses to remove a service's last network, because it would then join the default one.
+func keepsANetwork(d *draft) error {
+	if len(d.Spec.GetNetworks()) > 0 || !d.flags.cmd.Flags().Changed("network-rm") {
+		return nil
+	}
+	return fmt.Errorf("that network is the only one of service %s: name another with --network-add, such as %s or %s",
+		d.Spec.GetName(), spec.DefaultNetwork, spec.NoneNetwork)
 }
 
 // networksOrDefault returns the networks of a new service or task, after adding the default network if it has none.
