@@ -46,7 +46,7 @@ func TestServiceCreate(t *testing.T) {
 	full, err := n.ServiceInspect(ctx, id, moby.ServiceInspectOptions{InsertDefaults: true})
 	must(t, err)
 	sameJSON(t, "the default update policy", full.Service.Spec.UpdateConfig,
-		swarm.UpdateConfig{Parallelism: 1, FailureAction: "pause", Monitor: 5 * time.Second, Order: "stop-first"})
+		swarm.UpdateConfig{Parallelism: 1, FailureAction: "pause", Monitor: 5 * time.Second})
 
 	odd := replicated("odd", 0)
 	odd.TaskTemplate.ContainerSpec.Image, odd.TaskTemplate.LogDriver = "unknown:1", &swarm.Driver{Name: "gelf"}
