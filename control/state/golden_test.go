@@ -84,7 +84,6 @@ func oldAndNew(t *testing.T, level int) {
 		same("oldest, then newest from entry", i+1, got, end)
 	}
 	t.Logf("%d entries", len(c.log))
-	keepRecording(t, level, out)
 }
 
 // replayed is the output of testdata/replay.go.

@@ -1,107 +1,94 @@
 package state
 
 import (
-	"bytes"
-	"compress/gzip"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/shoalnet/shoal/internal/testkit/recordings"
 )
 
-// recording is a log as an older build has written it, and what that build made of it.
-type recording struct {
-	Log       [][]byte
-	Refused   []string
-	Snapshots map[int][]byte // after so many entries
-}
-
-// recordedSnapshots is how many snapshots a recording has, besides the last.
-const recordedSnapshots = 4
-
-// keepRecording wants a recording of a level. With SHOAL_UPDATE=1 it writes one that is missing.
-func keepRecording(t *testing.T, level int, out replayed) {
-	t.Helper()
-	path := fmt.Sprintf("testdata/level-%d.json.gz", level)
-	if _, err := os.Stat(path); err == nil {
-		return
-	} else if os.Getenv("SHOAL_UPDATE") != "1" {
-		t.Fatalf("%v: run this test with SHOAL_UPDATE=1", err)
-	}
-	r := recording{out.Log, out.Refused, map[int][]byte{}}
-	for i := range recordedSnapshots + 1 {
-		n := len(out.Log) * (i + 1) / (recordedSnapshots + 1)
-		r.Snapshots[n] = out.States[n-1]
-	}
-	var b bytes.Buffer
-	w := gzip.NewWriter(&b)
-	if err := errors.Join(json.NewEncoder(w).Encode(r), w.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, b.Bytes(), 0o644); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// TestRecordedLogs: this build makes the same of an older build's log as that build did, from the start and from each
-// of its snapshots.
-func TestRecordedLogs(t *testing.T) {
-	paths, _ := filepath.Glob("testdata/level-*.json.gz") // fails only for a bad pattern
-	if len(paths) < 3 {
-		t.Fatalf("the recordings are %v", paths)
-	}
-	for _, path := range paths {
-		t.Run(filepath.Base(path), func(t *testing.T) {
-			r := readRecording(t, path)
-			r.replay(t, New(), 0)
-			for n := range r.Snapshots {
-				r.replay(t, r.restore(t, n), n)
+// eachRecordedLog runs a subtest for each log that a release has written.
+func eachRecordedLog(t *testing.T, test func(*testing.T, recordings.Log)) {
+	for _, release := range recordings.Releases() {
+		t.Run(release, func(t *testing.T) {
+			logs, err := recordings.Logs(release)
+			if err != nil || len(logs) == 0 {
+				t.Fatalf("%d logs: %v", len(logs), err)
+			}
+			for _, l := range logs {
+				t.Run(l.Name, func(t *testing.T) { test(t, l) })
 			}
 		})
 	}
 }
 
-func readRecording(t *testing.T, path string) (r recording) {
-	t.Helper()
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := gzip.NewReader(bytes.NewReader(b))
-	if err == nil {
-		err = json.NewDecoder(text).Decode(&r)
-	}
-	if err != nil || r.Snapshots[len(r.Log)] == nil {
-		t.Fatalf("%s has no last snapshot: %v", path, err)
-	}
-	return r
+// TestRecordedLogs: this build accepts and refuses the same entries of a release's log as that release did, and has the
+// same state after each. It also continues the log from the release's snapshots.
+//
+// A failure means that a manager would come back from its upgrade with another state. Don't record again: move the
+// new rule before Apply, or guard it with the current level.
+func TestRecordedLogs(t *testing.T) {
+	eachRecordedLog(t, func(t *testing.T, l recordings.Log) {
+		s := New()
+		for _, e := range l.Entries {
+			applyRecorded(t, s, e, "")
+		}
+		// Restoring each state would take too long.
+		const stride, further = 15, 4
+		for i := len(l.Entries) - 1; i >= 0; i -= stride {
+			s := restoreRecorded(t, l.Entries[i].State)
+			for _, e := range l.Entries[i+1 : min(i+1+further, len(l.Entries))] {
+				applyRecorded(t, s, e, fmt.Sprintf(", after the snapshot of entry %d", l.Entries[i].Index))
+			}
+		}
+	})
 }
 
-func (r recording) restore(t *testing.T, n int) *State {
+func mustRestore(t *testing.T, snapshot []byte) *State {
 	t.Helper()
-	s, err := Restore(r.Snapshots[n])
+	s, err := Restore(snapshot)
 	if err != nil {
-		t.Fatalf("the snapshot after entry %d: %v", n, err)
+		t.Fatalf("%v\n%s", err, snapshot)
 	}
 	return s
 }
 
-// replay applies the log's entries after the first from to a state, and compares it with each snapshot.
-func (r recording) replay(t *testing.T, s *State, from int) {
+// restoreRecorded also checks that the state has all of the snapshot.
+func restoreRecorded(t *testing.T, snapshot []byte) *State {
 	t.Helper()
-	for i := from; i < len(r.Log); i++ {
-		if err := applyLog(t, s, i, r.Log[i]).Err; (err != nil) != (r.Refused[i] != "") {
-			t.Fatalf("entry %d, %s: this build says %v, the older one %q", i+1, r.Log[i], err, r.Refused[i])
-		}
-		if r.Snapshots[i+1] == nil {
-			continue
-		}
-		got, err := s.Snapshot()
-		want, wantErr := r.restore(t, i+1).Snapshot()
-		if err != nil || wantErr != nil || !bytes.Equal(got, want) {
-			t.Fatalf("from entry %d, the state after entry %d is another (%v, %v):\n%s\nwant\n%s", from+1, i+1, err, wantErr, got, want)
-		}
+	s := mustRestore(t, snapshot)
+	if lines := recordings.Differences(snapshot, snapshotOf(t, s)); lines != nil {
+		t.Fatalf("the snapshot of entry %d has changed when it was restored:\n%s", s.Index(), strings.Join(lines, "\n"))
 	}
+	return s
+}
+
+func applyRecorded(t *testing.T, s *State, e recordings.Entry, when string) {
+	t.Helper()
+	c, err := Decode(e.Command)
+	if err != nil {
+		t.Fatalf("entry %d: %v\n%s", e.Index, err, e.Command)
+	}
+	refused := s.Apply(e.Index, c).Err
+	lines := recordings.Differences(e.State, snapshotOf(t, s))
+	switch {
+	case refused != nil && e.Refused == "":
+		lines = []string{"the release has accepted it, and this build refuses it: " + refused.Error()}
+	case refused == nil && e.Refused != "":
+		lines = []string{"this build accepts it, and the release has refused it: " + e.Refused}
+	}
+	if lines != nil {
+		t.Fatalf("entry %d (%s at level %d%s) has another result:\n%s\nThe entry is %s",
+			e.Index, c.Kind(), c.Rules, when, strings.Join(lines, "\n"), e.Command)
+	}
+}
+
+func snapshotOf(t *testing.T, s *State) []byte {
+	t.Helper()
+	b, err := s.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
 }
