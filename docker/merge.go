@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"regexp"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
@@ -65,9 +66,21 @@ func UpdateServiceSpec(s spec.ServiceSpec, posted swarm.ServiceSpec) (spec.Servi
 	out.Routes = routes
 	out.Docker = then
 	if in := reflect.ValueOf(posted); !same(reflect.ValueOf(shown(out)), in) && !same(reflect.ValueOf(InsertDefaults(out)), in) {
-		out.Docker = Posted(posted)
+		out.Docker = withMarks(Posted(posted), then)
 	}
 	return out, warnings, nil
+}
+
+// marksRE finds the fields that 'shoal stack deploy' puts at the beginning of a posted spec.
+var marksRE = regexp.MustCompile(`^\{("Shoal\w+":\w+,)+`)
+
+// withMarks returns a posted spec with the marks of the one before it, by which a stack remembers how its files are read.
+func withMarks(posted, before string) string {
+	marks := marksRE.FindString(before)
+	if marks == "" || posted == "" || len(marks)+len(posted) > spec.MaxDocker {
+		return posted
+	}
+	return marks + posted[1:]
 }
 
 // PostedLevel is the feature level from which on the managers keep what Posted returns.

@@ -235,7 +235,7 @@ configs: {site: {file: ./pw}}
 		t.Errorf("Shoal's own command replaced tasks: they were\n%s\nand are\n%s", tasks, now)
 	}
 	more := file("more.yml", "services:\n  web: {environment: [GREETING=hi]}\n  api: {image: 'web:1', networks: [back]}\n")
-	if out := s.ok("node1", "shoal stack deploy --dry-run -c %s -c %s shop", stack, more); !strings.Contains(out, `task.env: ["GREETING=hello"] -> ["GREETING=hi"]`) || !strings.Contains(out, "shop_api") {
+	if out := s.ok("node1", "shoal stack deploy --dry-run -c %s -c %s shop", stack, more); !strings.Contains(out, "task.env.GREETING changes") || !strings.Contains(out, "shop_api") {
 		t.Errorf("dry run: %s", out)
 	}
 	s.ok("node1", "shoal stack deploy -q -c %s -c %s shop", stack, more)

@@ -129,11 +129,12 @@ func (t TaskSpec) Validate() error {
 		return fmt.Errorf("no command: give it after --, like: -- python3 -m http.server 80")
 	}
 	for _, e := range t.Env {
-		if k, _, _ := strings.Cut(e, "="); k == "" {
-			return fmt.Errorf("environment %q: want KEY=value", e)
+		k, _, _ := strings.Cut(e, "=")
+		if k == "" {
+			return fmt.Errorf("environment: a variable has no name: want KEY=value")
 		}
 		if strings.ContainsRune(e, 0) {
-			return fmt.Errorf("environment %q: holds a NUL byte", e)
+			return fmt.Errorf("environment %q: holds a NUL byte", k)
 		}
 	}
 	for _, c := range t.Command {

@@ -35,9 +35,6 @@ func (p *Plan) check(ctx context.Context, now cluster) error {
 	if len(refused) > 0 && (len(p.pruned) > 0 && p.first == nil && p.pruneFirst(ctx, now) || p.shrinkFirst(ctx, now)) {
 		return nil
 	}
-	if p.giveUpAddresses(refused) {
-		return errReplan
-	}
 	var errs []error
 	for i, ch := range p.Changes {
 		err, v := refused[object{ch.Kind, ch.Name}], p.services[ch.Name]

@@ -13,66 +13,38 @@ import (
 	"github.com/shoalnet/shoal/stack/internal/reader"
 )
 
-// This file rewrites a Compose project into the keys of a stack, for [Options.Compose]. It works on the merged model,
-// so [File.Config] shows the result.
+// This file rewrites the keys of Compose into those of a stack. It works on the merged model, so [File.Config] shows
+// the result.
 
 // ErrNoProject is the error of [Load] with [Options.Compose] and without files, if the directory has no Compose file.
 var ErrNoProject = reader.ErrNoProject
 
-// composeOnly are the keys of services that keep their meaning only with [Options.Compose].
-var composeOnly = []string{
-	"container_name", "cpu_period", "cpu_quota", "cpu_shares", "cpus", "cpuset", "expose", "ipc", "links", "mem_limit",
-	"mem_reservation", "memswap_limit", "network_mode", "pid", "pids_limit", "security_opt", "uts",
-}
-
-// tuning are the refused keys without which a Compose project still works.
-var tuning = []string{"cpu_count", "cpu_percent", "cpu_rt_period", "cpu_rt_runtime", "mem_swappiness"}
-
-const createHostPath = "services.*.volumes.*.bind.create_host_path"
-
-// keysFor returns the keys that have no effect or are refused, each with what to do instead.
-func keysFor(compose bool) reader.Keys {
-	keys := reader.Keys{Ignored: maps.Clone(ignored), IgnoredBelow: maps.Clone(ignoredBelow), Refused: maps.Clone(refused)}
-	if compose {
-		for _, key := range tuning {
-			delete(keys.Refused, key)
-			keys.Ignored[key] = ""
-		}
-	}
-	for _, all := range []map[string]string{keys.Ignored, keys.IgnoredBelow, keys.Refused} {
-		for key, advice := range all {
-			switch only := slices.Contains(composeOnly, key) || key == createHostPath; {
-			case only && compose:
-				delete(all, key)
-			case only && advice == "":
-				all[key] = "add --compose, which applies it"
-			case only:
-				all[key] = advice + ", or add --compose"
-			case advice == "":
-				all[key] = "Shoal has no such setting, so remove the key"
-			}
-		}
-	}
-	return keys
-}
-
-// project is the model of a Compose project while it is rewritten.
+// project is the model of the files while it is rewritten.
 type project struct {
 	model    map[string]any
 	services map[string]map[string]any
 	sources  reader.Sources
 	warnings []string
 	clashes  map[link]linkClash
+	compose  bool // see [Options.Compose]
 }
 
-// rewriteProject turns the model of a Compose project into that of a stack with the same meaning.
-func rewriteProject(model map[string]any, sources reader.Sources, deployed func(service map[string]any) bool) ([]string, error) {
-	p := &project{model: model, services: map[string]map[string]any{}, sources: sources}
-	for name, v := range mapping(model["services"]) {
-		if s := mapping(v); deployed(s) {
-			p.services[name] = s
+// rewriter returns the function for [reader.Options.Rewrite].
+func rewriter(compose bool) func(map[string]any, reader.Sources, func(map[string]any) bool) ([]string, error) {
+	return func(model map[string]any, sources reader.Sources, deployed func(service map[string]any) bool) ([]string, error) {
+		p := &project{model: model, services: map[string]map[string]any{}, sources: sources, compose: compose}
+		for name, v := range mapping(model["services"]) {
+			if s := mapping(v); deployed(s) {
+				p.services[name] = s
+			}
 		}
+		err := p.rewrite()
+		return p.warnings, err
 	}
+}
+
+// rewrite turns the model into that of a stack with the same meaning. Only a Compose project gets the defaults of Compose.
+func (p *project) rewrite() error {
 	var errs []error
 	// All services get their networks first, because a link adds an alias to another service.
 	names := slices.Sorted(maps.Keys(p.services))
@@ -80,16 +52,19 @@ func rewriteProject(model map[string]any, sources reader.Sources, deployed func(
 		errs = append(errs, p.networkMode(name, p.services[name]))
 	}
 	p.clashes = p.linkClashes()
-	for _, step := range []func(name string, s map[string]any) error{p.names, p.limits, p.pullPolicy} {
+	for _, step := range []func(name string, s map[string]any) error{p.names, p.limits, p.pullPolicy, p.sandbox} {
 		for _, name := range names {
 			errs = append(errs, step(name, p.services[name]))
 		}
 	}
-	p.restarts()
-	p.bridges()
-	p.dropUnused("secrets")
-	p.dropUnused("configs")
-	return p.warnings, errors.Join(errs...)
+	p.portAddresses()
+	if p.compose {
+		p.restarts()
+		p.bridges()
+		p.dropUnused("secrets")
+		p.dropUnused("configs")
+	}
+	return errors.Join(errs...)
 }
 
 // mapping returns a value of a model as a mapping, or nil.

@@ -151,6 +151,7 @@ func TestComposeRefusals(t *testing.T) {
 		`mem_limit: much`:                   "use a size like 512m",
 		`cpus: NaN`:                         "use a number",
 		`volumes_from: [db]`:                "define the volume",
+		`command: a --url x&y --password p`: "Compose drops the end of this command",
 		`command: false`:                    `write "false", with the quotes`,
 		`entrypoint: [sleep, 10]`:           `write "10", with the quotes`,
 	} {
@@ -168,12 +169,8 @@ func TestComposeRefusals(t *testing.T) {
 func TestComposeLinesInAStack(t *testing.T) {
 	const envFile = "PLAIN=a b\nA=\"hunter2\"\n# B='b'\nC=db # note\nD=$A\n"
 	for text, want := range map[string][]string{
-		web(`restart: "no"`):        {"shop.yml:2: ", "'deploy: {restart_policy: {condition: none}}'"},
-		web("env_file: a.env"):      {"a.env:2,4,5: the values of A, C, D keep"},
-		web(`environment: {S: ""}`): {"shop.yml:2: S is empty", "'S: ${S}'"},
-		web(`entrypoint: ""`):       {"shop.yml:2: ", `'entrypoint: [""]'`},
-		web(`command: "echo #b"`):   {"shop.yml:2: ", "write a list"},
-		web("pid: host"):            {"shop.yml:2: pid is ignored: add --compose"},
+		web("env_file: a.env"):                                   {"a.env:2,4,5: the values of A, C, D keep"},
+		web(`command: "echo #b"`):                                {"shop.yml:2: ", "write a list"},
 		web("networks: [n]") + "networks: {n: {driver: bridge}}": {"shop.yml:3: ", "'driver: overlay'"},
 	} {
 		r, err := deployed(t, map[string]string{"shop.yml": text, "a.env": envFile}, map[string]string{"S": "shell"})

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
+
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/reader"
 )
@@ -79,7 +82,7 @@ func (p *project) namedNetworks(name string) []string {
 		keys = []string{defaultNetwork}
 	}
 	return slices.DeleteFunc(keys, func(key string) bool {
-		external, _ := reader.Get(p.model, "networks", key, "name").(string)
+		external := externalName(key, reader.Get(p.model, "networks", key))
 		return external != "" && !known(external)
 	})
 }
@@ -90,14 +93,31 @@ func (p *project) shareNetwork(a, b string) bool {
 	return slices.ContainsFunc(p.namedNetworks(a), func(key string) bool { return slices.Contains(ofB, key) })
 }
 
-// setLinks gives a spec the links that its service has kept. Links to targets outside the stack stay as they are.
-func setLinks(in ownSource, out *spec.ServiceSpec) {
-	if !in.file.compose {
-		return
+// labelLinks is the label of a service that lists the links of its key external_links. It tells them from those that
+// somebody has added by hand.
+const labelLinks = "com.docker.stack.external-links"
+
+// externalLinks returns the external links of a service that give their target another name.
+func externalLinks(s types.ServiceConfig) (links []string) {
+	for _, l := range s.ExternalLinks {
+		if target, alias := spec.ParseLink(l); alias != target {
+			links = append(links, target+":"+alias)
+		}
 	}
-	var links []string
+	return links
+}
+
+// dropExternalLinks removes the links from a spec that the last deploy of a service took from external_links. is may be nil.
+func dropExternalLinks(is *shoalv1.Service, out *spec.ServiceSpec) {
+	had := strings.Fields(is.GetSpec().GetLabels()[labelLinks])
+	out.Task.Links = slices.DeleteFunc(slices.Clone(out.Task.Links), func(l string) bool { return slices.Contains(had, l) })
+}
+
+// setLinks gives a spec the links of its service. Further links to targets outside the stack stay as they are.
+func setLinks(in ownSource, out *spec.ServiceSpec) {
+	links := externalLinks(in.ServiceConfig)
 	for _, l := range out.Task.Links {
-		if !strings.HasPrefix(l, in.stack+"_") {
+		if !strings.HasPrefix(l, in.stack+"_") && !slices.Contains(links, l) {
 			links = append(links, l)
 		}
 	}

@@ -1,9 +1,14 @@
 package stack
 
 import (
+	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/reader"
@@ -14,6 +19,30 @@ func (p *project) bridges() {
 	for _, v := range mapping(p.model["networks"]) {
 		if n := mapping(v); n["driver"] == spec.DriverBridge && n["external"] != true {
 			n["driver"] = spec.DriverOverlay
+		}
+	}
+}
+
+// bindingOption is the option of a network that gives the published ports of its services an address.
+const bindingOption = bridgeOption + "host_binding_ipv4"
+
+// portAddresses replaces bindingOption by the address of each port that has none.
+func (p *project) portAddresses() {
+	networks := mapping(p.model["networks"])
+	for _, key := range slices.Sorted(maps.Keys(networks)) {
+		options := mapping(reader.Get(networks[key], "driver_opts"))
+		addr := options[bindingOption]
+		if addr == nil {
+			continue
+		}
+		delete(options, bindingOption)
+		for name, s := range p.services {
+			if !slices.Contains(p.namedNetworks(name), key) {
+				continue
+			}
+			for _, port := range items(s["ports"]) {
+				mapping(port)["host_ip"] = cmp.Or(reader.Get(port, "host_ip"), addr)
+			}
 		}
 	}
 }
@@ -36,7 +65,7 @@ func (p *project) networkMode(name string, s map[string]any) error {
 	}
 	key, networks := mode, below(p.model, "networks")
 	for { // the project can have a network of its own with that key
-		if _, taken := networks[key]; !taken || reader.Get(networks[key], "name") == mode {
+		if _, taken := networks[key]; !taken || externalName(key, networks[key]) == mode {
 			break
 		}
 		key += "_"
@@ -58,6 +87,10 @@ func (p *project) names(name string, s map[string]any) error {
 	for _, item := range items(s["links"]) {
 		text, _ := item.(string)
 		other, alias, _ := strings.Cut(text, ":")
+		if p.services[other] == nil && !p.compose { // 'docker stack' accepts it
+			p.warnings = append(p.warnings, p.about(name, "links", "the link to %s is ignored: the stack has no such service", other))
+			continue
+		}
 		if p.services[other] == nil {
 			return errors.New(p.about(name, "links", "it links to %s, which the project doesn't deploy: remove the link", other))
 		}
@@ -116,4 +149,28 @@ func (p *project) addAlias(name, alias string) {
 			n["aliases"] = append(items(n["aliases"]), alias)
 		}
 	}
+}
+
+// externalName returns the name of a network of the model that is external, or else "".
+func externalName(key string, network any) string {
+	if reader.Get(network, "external") != true {
+		return ""
+	}
+	name, _ := reader.Get(network, "name").(string)
+	return cmp.Or(name, key)
+}
+
+// byPriority sorts the networks of a service, which are by name, so that the one with the highest priority comes first. That
+// one has the default route.
+func (f *File) byPriority(stack string, s types.ServiceConfig, list []swarm.NetworkAttachmentConfig) {
+	of := map[string]types.ServiceNetworkConfig{}
+	for key, n := range s.Networks {
+		if defined := f.Project.Networks[key]; n != nil {
+			of[scoped(stack, key, defined.Name, bool(defined.External))] = *n
+		}
+	}
+	slices.SortStableFunc(list, func(a, b swarm.NetworkAttachmentConfig) int {
+		x, y := of[a.Target], of[b.Target]
+		return cmp.Or(cmp.Compare(y.GatewayPriority, x.GatewayPriority), cmp.Compare(y.Priority, x.Priority))
+	})
 }

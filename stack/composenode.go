@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -166,21 +165,4 @@ func (f *File) markReading(posted string) string {
 // wasCompose reports whether the last change of a service came from a deploy with [Options.Compose].
 func wasCompose(is *shoalv1.Service) bool {
 	return strings.HasPrefix(is.GetSpec().GetDocker(), readingMark+composeMark)
-}
-
-// warnOfOtherReading warns if a deploy without [Options.Compose] changes services that were deployed with it.
-func (p *Plan) warnOfOtherReading() {
-	if p.objects.file == nil || p.objects.file.compose {
-		return
-	}
-	var names []string
-	for _, name := range slices.Sorted(maps.Keys(p.services)) {
-		if v := p.services[name]; v.file != nil && v.updated && wasCompose(v.is) {
-			names = append(names, name)
-		}
-	}
-	if len(names) > 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("the last deploy of %s had --compose, and this one reads the files as "+
-			"'docker stack' does: add --compose to keep their meaning", spec.Few(names)))
-	}
 }

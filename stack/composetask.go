@@ -6,13 +6,14 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/mount"
 
 	"github.com/shoalnet/shoal/internal/base/textfile"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/reader"
 )
 
-// This file has the settings of a Compose project's containers that a stack has no key for.
+// This file has the settings of containers that 'docker stack' drops.
 
 // containerSettings are those that Docker's services lack, or have only in part.
 type containerSettings struct {
@@ -23,11 +24,8 @@ type containerSettings struct {
 	cpuset     string
 }
 
-// containerSettings returns the settings of a service. It returns nil without [Options.Compose].
+// containerSettings returns the settings of a service.
 func (f *File) containerSettings(s types.ServiceConfig) (*containerSettings, error) {
-	if !f.compose {
-		return nil, nil
-	}
 	out := &containerSettings{swap: int64(s.MemSwapLimit), shares: s.CPUShares, cpuset: s.CPUSet}
 	for _, n := range [][2]string{{spec.PIDNamespace, s.Pid}, {spec.IPCNamespace, s.Ipc}, {spec.UTSNamespace, s.Uts}} {
 		switch key, mode := n[0], n[1]; mode {
@@ -65,11 +63,8 @@ func (f *File) withProfile(option string) (string, error) {
 	return "seccomp=" + strings.TrimSpace(profile), err
 }
 
-// set gives a spec the settings. c may be nil.
+// set gives a spec the settings.
 func (c *containerSettings) set(out *spec.ServiceSpec) {
-	if c == nil {
-		return
-	}
 	t := &out.Task
 	t.SecurityOpt, t.HostNamespaces = c.security, c.namespaces
 	t.Resources.MemorySwap, t.Resources.CPUShares, t.Resources.CpusetCPUs = c.swap, c.shares, c.cpuset
@@ -87,24 +82,29 @@ func (f *File) literalVariables(env []string) []string {
 
 // createsSource reports whether a node creates the source of a bind mount if it is missing. It never does for a socket,
 // because the directory would keep the socket's server from starting.
-func (f *File) createsSource(v types.ServiceVolumeConfig) bool {
-	return f.compose && v.Bind != nil && v.Bind.CreateHostPath && path.Ext(v.Source) != ".sock"
+func createsSource(v types.ServiceVolumeConfig) bool {
+	return v.Bind != nil && v.Bind.CreateHostPath && path.Ext(v.Source) != ".sock"
 }
 
-// warnOfMeaning warns of the lines that have another effect than in Compose.
-func (f *File) warnOfMeaning() {
-	for _, name := range f.Project.ServiceNames() {
-		s := f.Project.Services[name]
-		if s.Restart == types.RestartPolicyNo && (s.Deploy == nil || s.Deploy.RestartPolicy == nil) {
-			effect := "whenever it ends"
-			if s.Deploy != nil && (spec.ServiceSpec{Mode: s.Deploy.Mode}).Job() {
-				effect = "when it fails"
-			}
-			f.warn(`%s: service %s: restart "no" is ignored, as in 'docker stack', so the service is restarted %s: `+
-				"write 'deploy: {restart_policy: {condition: none}}', or add --compose",
-				f.sources.Place("services", name, "restart"), name, effect)
-		}
+// bindOptions returns the options of a bind mount, or nil if it has none.
+func bindOptions(v types.ServiceVolumeConfig) *mount.BindOptions {
+	if v.Bind == nil {
+		return nil
 	}
+	out := mount.BindOptions{
+		Propagation: mount.Propagation(v.Bind.Propagation), CreateMountpoint: createsSource(v),
+		NonRecursive:           v.Bind.Recursive == spec.RecursiveDisabled,
+		ReadOnlyNonRecursive:   v.Bind.Recursive == spec.RecursiveWritable,
+		ReadOnlyForceRecursive: v.Bind.Recursive == spec.RecursiveReadOnly,
+	}
+	if out == (mount.BindOptions{}) {
+		return nil
+	}
+	return &out
+}
+
+// warnOfBridges warns of the networks that keep a stack on one node.
+func (f *File) warnOfBridges() {
 	for _, key := range f.usedNetworks() {
 		if n := f.Project.Networks[key]; n.Driver == spec.DriverBridge && !bool(n.External) {
 			f.warn("%s: network %s is a bridge of one node, so all its replicas run there, and it carries no published ports: "+

@@ -55,7 +55,7 @@ func (f *File) dependencies() (map[string][]Dependency, error) {
 			place := f.sources.Place("services", name, "depends_on", other)
 			switch {
 			case problem == "":
-			case short || skipped || !defined && !d.Required:
+			case short, !defined && !d.Required, skipped && d.Condition == ConditionStarted:
 				f.warn("%s: service %s: depends_on %s is ignored: %s", place, name, other, problem)
 				continue
 			default:

@@ -9,10 +9,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/conceal"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// differences are the fields in which two specs differ, like "task.image: web:1 -> web:2".
+// differences are the fields in which two specs differ, like "task.image: web:1 -> web:2". They show no
+// value that can be a password.
 func (c cluster) differences(a, b spec.ServiceSpec) []string {
 	var out []string
 	a, b = a.Clone(), b.Clone()
@@ -27,6 +29,13 @@ func (c cluster) differences(a, b spec.ServiceSpec) []string {
 	}
 	slices.Sort(out)
 	out = slices.Compact(out)
+	for _, line := range conceal.Changes(a.Task.Env, b.Task.Env) {
+		out = append(out, "task.env."+line)
+	}
+	if len(conceal.Changes(a.Task.Env, b.Task.Env)) == 0 && !slices.Equal(a.Task.Env, b.Task.Env) {
+		out = append(out, "task.env: the order changes")
+	}
+	a.Task.Env, b.Task.Env = nil, nil
 	compare("", c.fields(a), c.fields(b), &out)
 	if a.Task.RegistryAuth != b.Task.RegistryAuth {
 		out = append(out, "login of the registry")
@@ -76,9 +85,59 @@ func compare(path string, a, b any, out *[]string) {
 		}
 		return
 	}
-	if at, bt := text(path, a), text(path, b); at != bt {
-		*out = append(*out, fmt.Sprintf("%s: %s -> %s", path, at, bt))
+	at, bt := text(path, a), text(path, b)
+	switch shownA, shownB := text(path, shown(a)), text(path, shown(b)); {
+	case at == bt:
+	case isFreeText(path) || shownA == shownB:
+		*out = append(*out, path+" "+conceal.Verb(at != "-", bt != "-"))
+	default:
+		*out = append(*out, fmt.Sprintf("%s: %s -> %s", path, shownA, shownB))
 	}
+}
+
+// freeTexts are the fields into which files put variables with passwords, with all that is below them.
+var freeTexts = []string{"labels", "task.labels", "task.command", "task.entrypoint", "task.health.command", "task.health.exec", "backend_check"}
+
+func isFreeText(path string) bool {
+	return path != "labels."+LabelImage && slices.ContainsFunc(freeTexts, func(field string) bool {
+		return strings.HasPrefix(path+".", field+".")
+	})
+}
+
+// privateKeys are those of mounts and routes whose values can have passwords.
+var privateKeys = []string{"driver_opts", "labels", "options"}
+
+// shown returns a list of a spec without the privateKeys of its items. It returns other values unchanged.
+func shown(v any) any {
+	list := slices.Clone(items(v))
+	for i, item := range list {
+		if m := maps.Clone(mapping(item)); m != nil {
+			maps.DeleteFunc(m, func(key string, _ any) bool { return slices.Contains(privateKeys, key) })
+			list[i] = m
+		}
+	}
+	if list == nil {
+		return v
+	}
+	return list
+}
+
+// withoutSecrets removes the secrets that the files have taken from variables from a plan's texts, and from its error.
+// p may be nil.
+func (p *Plan) withoutSecrets(err error) error {
+	if p == nil || p.objects.file == nil {
+		return err
+	}
+	hider, lists := p.objects.file.read.Hider, [][]string{p.Warnings}
+	for _, ch := range p.Changes {
+		lists = append(lists, ch.Fields)
+	}
+	for _, list := range lists {
+		for i, text := range list {
+			list[i] = hider.Text(text)
+		}
+	}
+	return hider.Error(err)
 }
 
 // text is a value on one line; what is empty is as good as absent.

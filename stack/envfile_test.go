@@ -11,7 +11,7 @@ func TestEnvFileWithValueOfSeveralLines(t *testing.T) {
 		t.Errorf("error %v, want one that names KEY and hides its value", err)
 	}
 	_, err = deployed(t, files{"shop.yml": web("env_file: a.env"), "a.env": "KEY='a\nb'\nexport B=1\n"}, nil)
-	if err == nil || !strings.Contains(err.Error(), "export B") {
-		t.Errorf("error %v, want one about the line with export", err)
+	if err == nil || !strings.Contains(err.Error(), "a.env:3: ") || strings.Contains(err.Error(), "B=1") {
+		t.Errorf("error %v, want one with the number of the line with export, and without its text", err)
 	}
 }

@@ -8,13 +8,13 @@ import "github.com/shoalnet/shoal/spec"
 // ownKeys are the keys of a service that go straight into its spec. A function sets its field also if the key is
 // absent, because the spec may be that of a deployed service.
 var ownKeys = []ownKey{
-	{key: "privileged", warn: true, set: func(in ownSource, out *spec.ServiceSpec) error {
+	{key: "privileged", set: func(in ownSource, out *spec.ServiceSpec) error {
 		out.Task.Privileged = in.Privileged
 		return nil
 	}},
-	{key: "devices", warn: true, set: setDevices},
-	{key: "tmpfs", warn: true, set: addTmpfs},
-	{key: "shm_size", warn: true, set: func(in ownSource, out *spec.ServiceSpec) error {
+	{key: "devices", set: setDevices},
+	{key: "tmpfs", set: addTmpfs},
+	{key: "shm_size", set: func(in ownSource, out *spec.ServiceSpec) error {
 		out.Task.ShmSize = int64(in.ShmSize)
 		return nil
 	}},
@@ -53,79 +53,55 @@ func shoalOptions(s *spec.ServiceSpec) []shoalOption {
 	}
 }
 
-// Keys of services that have no effect, each with what to do instead. 'docker stack' ignores
-// most of them too, and refuses the others.
+// noSetting is the advice for a key that nothing replaces.
+const noSetting = "Shoal has no such setting, so remove the key"
+
+// ignored has the keys of services that have no effect, each with what to do instead. Only a key whose loss opens
+// nothing and endangers no data belongs here.
 var ignored = map[string]string{
 	"annotations":         "use labels",
 	"attach":              "see 'shoal svc logs'",
-	"blkio_config":        "",
 	"build":               "build the image, and push or load it",
-	"cgroup":              "",
-	"cgroup_parent":       "",
-	"cgroupns_mode":       "",
-	"container_name":      "other services reach it by the service's name: write 'networks: {default: {aliases: [NAME]}}' for another",
-	"develop":             "",
-	"device_cgroup_rules": "",
+	"cgroup":              noSetting,
+	"cgroupns_mode":       noSetting,
+	"cpu_count":           noSetting,
+	"cpu_percent":         noSetting,
+	"cpu_rt_period":       noSetting,
+	"cpu_rt_runtime":      noSetting,
+	"develop":             noSetting,
+	"device_cgroup_rules": "use devices",
 	"domainname":          "use hostname",
-	"expose":              "services on one network reach all ports of each other, so remove the key",
-	"external_links":      "put both on one network",
-	"ipc":                 "",
-	"links":               "services on one network know each other by name: write 'networks: {default: {aliases: [NAME]}}' for another",
-	"network_mode":        "for the node's own network, write 'networks: [host]', and 'networks: {host: {external: true}}' at the top level",
-	"oom_kill_disable":    "",
-	"pid":                 "",
-	"platform":            "write 'deploy: {placement: {constraints: [node.platform.arch == ARCH]}}'",
-	"post_start":          "",
-	"pre_start":           "",
-	"pre_stop":            "",
-	"pull_refresh_after":  "",
-	"runtime":             "",
-	"security_opt":        "",
-	"storage_opt":         "",
-	"umask":               "",
-	"userns_mode":         "",
-	"uts":                 "",
+	"mem_swappiness":      noSetting,
+	"oom_kill_disable":    "use oom_score_adj",
+	"pull_refresh_after":  "each deploy looks for a newer image, so remove the key",
 }
 
 // ignoredBelow has the other keys that have no effect, by their paths. A * is any name, or any item of a list.
 var ignoredBelow = map[string]string{
-	"services.*.depends_on.*.restart":            "",
-	"services.*.networks.*.gw_priority":          "",
-	"services.*.networks.*.interface_name":       "",
-	"services.*.networks.*.link_local_ips":       "",
-	"services.*.networks.*.priority":             "",
-	"services.*.ports.*.app_protocol":            "",
-	"services.*.ports.*.name":                    "",
-	"services.*.volumes.*.bind.create_host_path": "create the directory on the nodes",
-	"services.*.volumes.*.bind.recursive":        "",
-	"services.*.volumes.*.bind.selinux":          "",
-	"services.*.volumes.*.volume.labels":         "label the volume under the top-level volumes",
-	"networks.*.enable_ipv4":                     "name the network's subnets under ipam.config",
-	"networks.*.ipam.config.*.aux_addresses":     "use ip_range to keep addresses free",
-	"networks.*.ipam.options":                    "",
-	"volumes.*.x-cluster-spec":                   "cluster volumes are not supported",
+	"services.*.depends_on.*.restart":      noSetting,
+	"services.*.networks.*.interface_name": noSetting,
+	"services.*.networks.*.link_local_ips": noSetting,
+	"services.*.ports.*.app_protocol":      noSetting,
+	"services.*.ports.*.name":              noSetting,
+	"services.*.volumes.*.bind.selinux":    noSetting,
+	"services.*.volumes.*.volume.labels":   "label the volume under the top-level volumes",
+	"networks.*.enable_ipv4":               "name the network's subnets under ipam.config",
+	"networks.*.ipam.options":              noSetting,
 }
 
-// Keys of services that make a file wrong, as what they ask for would be missed.
+// refused has the keys of services that make a file wrong, as what they ask for would be missed.
 var refused = map[string]string{
+	"blkio_config":    "remove it to run without a limit on the disk's bandwidth",
+	"cgroup_parent":   "remove it, and write that group's limits under deploy.resources.limits",
 	"credential_spec": "it is of Windows",
-	"cpu_count":       limits,
-	"cpu_percent":     limits,
-	"cpu_period":      limits,
-	"cpu_quota":       limits,
-	"cpu_rt_period":   limits,
-	"cpu_rt_runtime":  limits,
-	"cpu_shares":      limits,
-	"cpus":            limits,
-	"cpuset":          limits,
 	"gpus":            "use devices",
-	"mem_limit":       limits,
-	"mem_reservation": "use deploy.resources.reservations, like 'deploy: {resources: {reservations: {memory: 256m}}}'",
-	"mem_swappiness":  limits,
-	"memswap_limit":   limits,
 	"models":          "run the model as a service",
-	"pids_limit":      limits,
+	"post_start":      "run its commands in the entrypoint",
+	"pre_start":       "run its commands in the entrypoint, or in a job that depends_on awaits",
+	"pre_stop":        "run its commands in the entrypoint, when that gets the stop signal",
 	"provider":        "",
+	"storage_opt":     "remove it, or write 'read_only: true' and mount a tmpfs with a size",
+	"umask":           "set it in the entrypoint",
 	"use_api_socket":  "mount the socket with volumes",
 	"volume_driver":   "name the driver of each volume, under the top-level volumes",
 	"volumes_from":    "define the volume under the top-level volumes, and name it in each service",
@@ -133,5 +109,3 @@ var refused = map[string]string{
 	"log_opt":         "use logging.options",
 	"net":             "use networks",
 }
-
-const limits = "use deploy.resources.limits, like 'deploy: {resources: {limits: {cpus: \"0.5\", memory: 512m, pids: 100}}}'"

@@ -33,8 +33,6 @@ type Options struct {
 	Raw bool
 	// Only, with Raw, selects the keys to read by their paths. Others may then be wrong or unsupported.
 	Only func(path []string) bool
-	// Lenient leaves keys and labels that are meant for Shoal and have no effect to [File.Mistakes].
-	Lenient bool
 	// Compose reads the files as Docker Compose does, and not as 'docker stack' does. Without Files, it reads the
 	// project in the working directory.
 	Compose bool
@@ -50,13 +48,14 @@ type File struct {
 	Project  *types.Project
 	Notes    []Note   // keys without effect
 	Warnings []string // what else a user should know
-	Mistakes error    // what Load would have returned without [Options.Lenient]
 
 	model     map[string]any // before it was bound to types
 	sources   reader.Sources
 	read      *reader.Stack
 	compose   bool
 	dependsOn map[string][]Dependency // by the names in the file
+	entries   map[string]bool         // the variables of the deployed services, as NAME=VALUE
+	mounted   map[string]bool         // the sources of their mounts
 }
 
 // Load reads stack files. An error names the file and the line.
@@ -82,10 +81,10 @@ func Load(ctx context.Context, o Options) (*File, error) {
 }
 
 func load(ctx context.Context, o Options) (*File, error) {
-	keys := keysFor(o.Compose)
-	ro := reader.Options{Files: o.Files, Stdin: o.Stdin, Env: o.Env, Raw: o.Raw}
+	keys := reader.Keys{Ignored: ignored, IgnoredBelow: ignoredBelow, Refused: refused}
+	ro := reader.Options{Files: o.Files, Stdin: o.Stdin, Env: o.Env, Raw: o.Raw, Rewrite: rewriter(o.Compose)}
 	if o.Compose {
-		ro.Compose = &reader.Compose{Project: o.Name, Rewrite: rewriteProject}
+		ro.Compose = &reader.Compose{Project: o.Name}
 	}
 	if o.Raw && o.Only != nil {
 		ro.Only, keys.Refused = o.Only, nil
@@ -99,18 +98,25 @@ func load(ctx context.Context, o Options) (*File, error) {
 	if o.Raw {
 		return f, nil
 	}
-	if f.Mistakes = errors.Join(f.checkOwnKeys(), f.checkOwnLabels()); f.Mistakes != nil && !o.Lenient {
-		return nil, f.Mistakes
+	if err := f.check(); err != nil {
+		return nil, s.Hider.Error(err)
 	}
-	if err := f.checkExtras(s.Docker); err != nil {
-		return nil, err
-	}
-	f.checkNetworks()
-	f.warnOfMeaning()
-	if f.dependsOn, err = f.dependencies(); err != nil {
-		return nil, err
+	for i, w := range f.Warnings {
+		f.Warnings[i] = s.Hider.Text(w)
 	}
 	return f, nil
+}
+
+// check fails for the lines that can't be obeyed, and warns of those whose loss does no harm.
+func (f *File) check() (err error) {
+	f.indexUses()
+	if err := errors.Join(f.checkOwnKeys(), f.checkOwnLabels(), f.checkExtras(), f.checkGuards()); err != nil {
+		return err
+	}
+	f.checkNetworks()
+	f.warnOfBridges()
+	f.dependsOn, err = f.dependencies()
+	return err
 }
 
 func (f *File) warn(format string, args ...any) {

@@ -136,7 +136,7 @@ func TestWrongFiles(t *testing.T) {
 		"services:\n  web:\n    command: sh\n":                  ":2: service web: it has no image",
 		"services:\n  web:\n    build: .\n":                     ":3: service web: it has no image: build it",
 		"services:\n  web:\n    image: \"nginx\n":               ":3:",
-		service("mem_limit: 1g"):                                ":4: mem_limit is not supported: use deploy.resources.limits",
+		service("umask: 0077"):                                  ":4: umask is not supported: set it in the entrypoint",
 		service("comand: sh"):                                   ":4: ",
 		service("networks: [back]"):                             ":4: network back is not defined",
 		service("secrets: [pw]"):                                ":4: ",
@@ -218,7 +218,7 @@ func TestVariables(t *testing.T) {
 
 // TestNotes: what has no effect is named, with its line.
 func TestNotes(t *testing.T) {
-	dir := written(t, map[string]string{"shop.yml": "x-base: &base\n  links: [b]\nservices:\n  a:\n    <<: *base\n    image: a\n    container_name: one\n  b:\n    <<: *base\n    image: b\n    container_name: two\n"})
+	dir := written(t, map[string]string{"shop.yml": "x-base: &base\n  cgroup: host\nservices:\n  a:\n    <<: *base\n    image: a\n    domainname: one\n  b:\n    <<: *base\n    image: b\n    domainname: two\n"})
 	t.Chdir(dir)
 	f, err := Load(t.Context(), Options{Files: []string{"shop.yml"}})
 	if err != nil {
@@ -228,7 +228,7 @@ func TestNotes(t *testing.T) {
 	for _, n := range f.Notes {
 		got = append(got, n.String())
 	}
-	if s := strings.Join(got, "\n"); !strings.HasPrefix(s, "shop.yml:7, shop.yml:11: container_name is ignored: ") || !strings.Contains(s, "\nshop.yml:2: links is ignored: ") {
+	if s := strings.Join(got, "\n"); !strings.HasPrefix(s, "shop.yml:2: cgroup is ignored: ") || !strings.Contains(s, "\nshop.yml:7, shop.yml:11: domainname is ignored: ") {
 		t.Error(s)
 	}
 }

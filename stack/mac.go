@@ -1,7 +1,7 @@
 package stack
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"maps"
 	"net"
@@ -9,12 +9,12 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// This file has the key mac_address. Like ipv4_address, it is a warning where a service can't have it.
+// This file has the key mac_address. Only a macvlan network shows such an address to other machines, so it is ignored
+// on all others.
 
 // chosenMACs returns the MAC addresses that a service of the files chooses. One without a network is for its first LAN.
 func (f *File) chosenMACs(stack string, s types.ServiceConfig) (out []chosenAddress) {
@@ -29,34 +29,39 @@ func (f *File) chosenMACs(stack string, s types.ServiceConfig) (out []chosenAddr
 	return out
 }
 
-// chooseMACs gives a spec the MAC addresses that its file chooses. It returns a warning for each that it can't have.
-func (p *Plan) chooseMACs(v Service, is *shoalv1.Service, out *spec.ServiceSpec, now cluster) (warnings []string) {
+// chooseMACs gives a spec the MAC addresses that its file chooses. It returns a warning for each that has no macvlan network.
+func (p *Plan) chooseMACs(v Service, out *spec.ServiceSpec, now cluster) (warnings []string, _ error) {
 	for _, c := range v.macs {
-		if with, err := p.withMAC(v, c, is, out.Clone(), now); err == nil {
-			*out = with
-		} else {
-			warnings = append(warnings, fmt.Sprintf("%s; so the mac_address %s is ignored", v.located(err), c.text))
+		at := p.macvlanOf(*out, c.network, now)
+		if at < 0 {
+			warnings = append(warnings, v.located(fmt.Errorf("the mac_address %s is ignored: only a network of the driver macvlan "+
+				"shows a MAC address to other machines", c.text)).Error())
+			continue
+		}
+		mac, err := net.ParseMAC(c.text)
+		if err != nil {
+			return nil, fmt.Errorf("%q is not a MAC address: correct it, or remove it", c.text)
+		}
+		out.Networks[at].MAC = mac.String()
+		if err := p.mayChoose(v, *out, levels.Surroundings, "mac_address"); err != nil {
+			return nil, err
 		}
 	}
-	return warnings
+	return warnings, nil
 }
 
-func (p *Plan) withMAC(v Service, c chosenAddress, is *shoalv1.Service, s spec.ServiceSpec, now cluster) (spec.ServiceSpec, error) {
-	mac, err := net.ParseMAC(c.text)
-	if err != nil {
-		return s, fmt.Errorf("%q is not a MAC address", c.text)
-	}
-	at := -1
+// macvlanOf returns the index of a spec's attachment to a macvlan network, or -1. Without a name, it is the first one.
+func (p *Plan) macvlanOf(s spec.ServiceSpec, network string, now cluster) int {
+	var found []int
 	for _, name := range p.macvlans(now) {
-		if i := now.attachmentTo(s, name); i >= 0 && (c.network == "" || c.network == name) && (at < 0 || i < at) {
-			at = i
+		if i := now.attachmentTo(s, name); i >= 0 && cmp.Or(network, name) == name {
+			found = append(found, i)
 		}
 	}
-	if at < 0 {
-		return s, errors.New("only a network of the driver macvlan shows a MAC address to other machines")
+	if len(found) == 0 {
+		return -1
 	}
-	s.Networks[at].MAC = mac.String()
-	return s, p.mayChoose(v, is, s, levels.Surroundings, choosesMAC)
+	return slices.Min(found)
 }
 
 // macvlans returns the names of the networks with that driver, in the cluster and in the plan.
@@ -72,8 +77,4 @@ func (p *Plan) macvlans(now cluster) (names []string) {
 		}
 	}
 	return names
-}
-
-func choosesMAC(s *shoalv1.ServiceSpec) bool {
-	return slices.ContainsFunc(s.GetNetworks(), func(a *shoalv1.NetworkAttachment) bool { return a.GetMac() != "" })
 }

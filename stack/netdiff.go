@@ -9,6 +9,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/base/conceal"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
@@ -57,18 +58,17 @@ func encrypts(is *shoalv1.Network, want *shoalv1.CreateNetworkRequest) bool {
 
 // keepNetwork fails if an existing network works differently than the files say. It warns of what has no such effect.
 func (p *Plan) keepNetwork(n networkRequest, is *shoalv1.Network, want *shoalv1.CreateNetworkRequest) error {
-	at, merged := p.networkPlace(n.Name)
+	at := p.networkPlace(n.Name)
 	differences, harmless := networkDifferences(is, want), labelDifferences(is.Labels, want.Labels)
 	if dual := len(is.Subnets) > 1 && slices.ContainsFunc(is.Subnets, isIPv6); dual && !want.Ipv6 && len(want.Subnets) == 0 {
-		if n.EnableIPv6 != nil && !p.earlier {
+		if n.EnableIPv6 != nil {
 			differences = append(differences, "enable_ipv6: true -> false")
 		} else {
 			harmless = append(harmless, "enable_ipv6: true -> -")
 		}
 	}
-	// Earlier versions ignored the option, and their files must still deploy.
 	if was, now := (spec.Network{Options: is.GetOptions()}), (spec.Network{Options: want.GetOptions()}); was.MulticastRate() != now.MulticastRate() {
-		harmless = append(harmless, fmt.Sprintf("multicast: %s -> %s", multicastText(was), multicastText(now)))
+		differences = append(differences, fmt.Sprintf("multicast: %s -> %s", multicastText(was), multicastText(now)))
 	}
 	if len(differences) == 0 {
 		if len(harmless) > 0 {
@@ -77,27 +77,23 @@ func (p *Plan) keepNetwork(n networkRequest, is *shoalv1.Network, want *shoalv1.
 		}
 		return nil
 	}
-	keep := "change the file back"
-	if merged {
-		keep = "repeat the earlier file's keys in the last one, whose definition replaces it as a whole"
-	}
-	return fmt.Errorf("%[4]snetwork %[1]s differs from the file (%[2]s), and a network can't be changed: %[5]s; or give the new "+
+	return fmt.Errorf("%[4]snetwork %[1]s differs from the file (%[2]s), and a network can't be changed: change the file back; or give the new "+
 		"one another name with 'name:', such as %[1]s_2, and the services move to it; or remove the stack with "+
-		"%[3]s, and deploy again", n.Name, strings.Join(differences, "; "), advice.RemoveStack.For(p.objects.Stack), at, keep)
+		"%[3]s, and deploy again", n.Name, strings.Join(differences, "; "), advice.RemoveStack.For(p.objects.Stack), at)
 }
 
-// networkPlace returns "FILE:LINE: " of a network's definition, or "". merged is set if several files define it.
-func (p *Plan) networkPlace(name string) (at string, merged bool) {
+// networkPlace returns "FILE:LINE: " of a network's definition, or "".
+func (p *Plan) networkPlace(name string) string {
 	f := p.objects.file
 	if f == nil {
-		return "", false
+		return ""
 	}
 	for _, key := range f.usedNetworks() {
 		if scoped(p.objects.Stack, key, f.Project.Networks[key].Name, false) == name {
-			return f.sources.Place("networks", key) + ": ", len(f.sources.Origin("", "networks", key).Places) > 1
+			return f.sources.Place("networks", key) + ": "
 		}
 	}
-	return "", false
+	return ""
 }
 
 func multicastText(n spec.Network) string {
@@ -169,6 +165,12 @@ func networkDifferences(is *shoalv1.Network, want *shoalv1.CreateNetworkRequest)
 		differ("gateway", is.Gateways, want.Gateways)
 	}
 	differ("ip_range", sorted(is.IpRanges), sorted(want.IpRanges))
+	reserved := slices.Collect(maps.Values(is.GetReserved()))
+	for _, name := range slices.Sorted(maps.Keys(want.GetReserved())) {
+		if addr := want.GetReserved()[name]; !slices.Contains(reserved, addr) && !slices.Contains(is.GetGateways(), addr) {
+			differ("aux_addresses."+name, "-", addr)
+		}
+	}
 	return out
 }
 
@@ -179,7 +181,7 @@ func labelDifferences(is, want map[string]string) (out []string) {
 	maps.Copy(all, want)
 	for _, k := range slices.Sorted(maps.Keys(all)) {
 		if is[k] != want[k] {
-			out = append(out, fmt.Sprintf("labels.%s: %s -> %s", k, text("", is[k]), text("", want[k])))
+			out = append(out, "labels."+k+" "+conceal.Verb(is[k] != "", want[k] != ""))
 		}
 	}
 	return out

@@ -79,10 +79,11 @@ type Service struct {
 	// Canary makes a deploy start a new version of the service as a canary. It may be nil.
 	Canary *spec.CanaryRequest `json:"-"`
 
-	chosen []chosenAddress
-	macs   []chosenAddress
-	tie    string               // see File.tie
-	former *shoalv1.ServiceSpec // in a rollback: the spec to restore; Spec has only the name then
+	chosen   []chosenAddress
+	macs     []chosenAddress
+	platform string               // as the file names it
+	tie      string               // see File.tie
+	former   *shoalv1.ServiceSpec // in a rollback: the spec to restore; Spec has only the name then
 }
 
 // located adds to an error which service it is about, and where that is.
@@ -104,6 +105,14 @@ func (f *File) Objects(stack string) (*Objects, error) {
 	}
 	if f.Project == nil {
 		return nil, errors.New("the files were read without their variables: read them again to deploy them")
+	}
+	out, err := f.objects(stack)
+	return out, f.read.Hider.Error(err)
+}
+
+func (f *File) objects(stack string) (*Objects, error) {
+	if err := f.checkGaps(); err != nil {
+		return nil, err
 	}
 	out := &Objects{Stack: stack, file: f}
 	if err := f.networks(out); err != nil {
@@ -235,6 +244,17 @@ func (f *File) network(stack, key string) (network.CreateRequest, error) {
 				return req, fmt.Errorf("%s: ip_range %q: write an address and a length, like 10.1.0.0/25",
 					f.sources.Place("networks", key, "ipam", "config"), p.IPRange)
 			}
+		}
+		for name, text := range p.AuxiliaryAddresses {
+			addr, err := netip.ParseAddr(text)
+			if err != nil {
+				return req, fmt.Errorf("%s: aux_addresses: %q is not an IP address",
+					f.sources.Place("networks", key, "ipam", "config"), text)
+			}
+			if c.AuxAddress == nil {
+				c.AuxAddress = map[string]netip.Addr{}
+			}
+			c.AuxAddress[name] = addr
 		}
 		req.IPAM.Config = append(req.IPAM.Config, c)
 	}

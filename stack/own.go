@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -18,15 +17,8 @@ import (
 
 // ownKey is a key of a service that Docker's API has no field for, or that 'docker stack' ignores.
 type ownKey struct {
-	key  string
-	warn bool // 'docker stack' accepts and ignores the key, so the service differs from the one on a swarm
-	set  func(in ownSource, out *spec.ServiceSpec) error
-}
-
-// usedBy reports whether the key changes a service.
-func (k ownKey) usedBy(in ownSource) bool {
-	var out spec.ServiceSpec
-	return k.set(in, &out) != nil || !reflect.ValueOf(out).IsZero()
+	key string
+	set func(in ownSource, out *spec.ServiceSpec) error
 }
 
 // ownSource is a service of a file, with what its own keys refer to.

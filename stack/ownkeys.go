@@ -60,8 +60,10 @@ func (f *File) checkOwnKeys() error {
 
 // adviceFor returns how to correct a key, or "". sure is false if the key can also be another program's.
 func adviceFor(k reader.Key) (advice string, sure bool) {
-	if k.In("networks.*.driver_opts") && k.Name != policyOption && ownnames.Near(strings.TrimPrefix(k.Name, "x-"), policyOption) {
-		return "write " + policyOption, true
+	for _, option := range []string{policyOption, spec.OptEncrypted} {
+		if k.In("networks.*.driver_opts") && k.Name != option && ownnames.Near(strings.TrimPrefix(k.Name, "x-"), option) {
+			return "write " + option, true
+		}
 	}
 	name, extension := strings.CutPrefix(k.Name, "x-")
 	if !extension || k.In("services") || k.In("") && k.HasAnchor() { // a key at the top can hold an anchor for other places
@@ -81,8 +83,6 @@ func (h home) advice(k reader.Key) string {
 	switch {
 	case !k.In(h.above):
 		return "move it " + h.where
-	case k.Unread:
-		return "only the first document is read: move it there, or into a file of its own"
 	case k.Empty && (h.key == allowFromKey || h.key == allowToKey):
 		return "it has no rule: write [none] to allow nobody, or remove the key to follow the network's policy"
 	}
@@ -150,20 +150,6 @@ func (f *File) checkOwnLabels() error {
 	}
 	for _, name := range p.ConfigNames() {
 		check(p.Configs[name].Labels, ownnames.Other, "configs", name, "labels")
-	}
-	return errors.Join(errs...)
-}
-
-// externalPolicies fails if the files ask for the policy deny on an external network that lacks it.
-func (f *File) externalPolicies(stack string, now cluster) error {
-	var errs []error
-	for _, key := range f.usedNetworks() {
-		n := f.Project.Networks[key]
-		is := now.networks[scoped(stack, key, n.Name, bool(n.External))]
-		if n.External && is != nil && n.DriverOpts[policyOption] == spec.PolicyDeny && is.Policy != spec.PolicyDeny {
-			errs = append(errs, fmt.Errorf("%s: the external network %s doesn't have the policy deny: create it with "+
-				"'shoal net create --policy deny', or remove the option", f.sources.Place("networks", key, "driver_opts", policyOption), is.Name))
-		}
 	}
 	return errors.Join(errs...)
 }

@@ -39,9 +39,8 @@ type Settings struct {
 	Auth func(image string) (string, error)
 	// Import leaves what exists as it is, and passes over what can't be made.
 	Import bool
-	// NewMeaning accepts the changes that follow from lines which earlier versions read differently. Without it,
-	// such lines fail the plan.
-	NewMeaning bool
+	// EndCompose accepts files that were read without [Options.Compose] for a stack that was deployed with it.
+	EndCompose bool
 }
 
 // What a [Change] does.
@@ -75,7 +74,6 @@ type Plan struct {
 	node     string          // ID of the node whose agent is asked
 	level    int             // the cluster's feature level
 	images   map[string]resolved
-	unchosen map[string]error // why services, by name, don't get the addresses that they choose
 
 	versions map[object]*shoalv1.Blob // the new versions of secrets and configs, without data
 	services map[string]*servicePlan  // by name
@@ -83,8 +81,7 @@ type Plan struct {
 	pruned   map[string]*shoalv1.Service
 	first    []string // pruned services that are removed before anything is created
 
-	earlier bool              // see ofEarlierVersion
-	homes   map[string]string // the nodes of a Compose project's services: see composenode.go
+	homes map[string]string // the nodes of a Compose project's services: see composenode.go
 }
 
 // object identifies the object of a Change.
@@ -180,17 +177,12 @@ func look(ctx context.Context, c *client.Client, node string) (out cluster, err 
 // NewPlan compares objects with what the cluster has, and has the managers check the changes. It
 // changes nothing. It fails if something is missing or in the way, and then names all of that.
 func NewPlan(ctx context.Context, c *public.Client, o *Objects, s Settings) (*Plan, error) {
-	plain := typed.Plain[client.Client](c)
-	unchosen := map[string]error{}
-	for {
-		if p, err := newPlan(ctx, plain, o, s, unchosen); !errors.Is(err, errReplan) {
-			return p, err
-		}
-	}
+	p, err := newPlan(ctx, typed.Plain[client.Client](c), o, s)
+	return p, p.withoutSecrets(err)
 }
 
-func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings, unchosen map[string]error) (*Plan, error) {
-	p := &Plan{c: c, objects: o, settings: s, unchosen: unchosen, images: map[string]resolved{}, versions: map[object]*shoalv1.Blob{},
+func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Plan, error) {
+	p := &Plan{c: c, objects: o, settings: s, images: map[string]resolved{}, versions: map[object]*shoalv1.Blob{},
 		services: map[string]*servicePlan{}, pruned: map[string]*shoalv1.Service{}}
 	info, err := c.Local.Info(ctx, &shoalv1.InfoRequest{})
 	if err != nil {
@@ -201,10 +193,7 @@ func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings, unch
 	if err != nil {
 		return nil, err
 	}
-	for _, v := range now.services {
-		p.earlier = p.earlier || ofEarlierVersion(v, o.Stack, p.level)
-	}
-	if err := p.checkMeaning(ctx, now); err != nil {
+	if err := p.checkReading(now); err != nil {
 		return p, err
 	}
 	if err := p.findHomes(ctx, now); err != nil {
@@ -212,7 +201,7 @@ func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings, unch
 	}
 	var errs []error
 	if o.file != nil {
-		errs = append(errs, p.tolerated(o.file.externalPolicies(o.Stack, now)))
+		errs = append(errs, o.file.checkExternalGuards(o.Stack, now))
 	}
 	add := func(ch Change, err error) {
 		switch {
@@ -245,13 +234,12 @@ func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings, unch
 			add(Change{Kind: "service", Name: v.Spec.Name}, err)
 		}
 	}
-	errs = append(errs, p.others(ctx, now), p.dependencies(), p.checkVolumes(ctx, now))
+	errs = append(errs, p.others(ctx, now), p.dependencies(), p.checkVolumes(ctx, now), p.checkRunningValues(now))
 	if err := joined(errs...); err != nil {
 		return p, err
 	}
 	p.warnOfData(now)
 	p.warnOfKeptNames()
-	p.warnOfOtherReading()
 	p.warnOfExternalVolumes(ctx)
 	p.handOver(now)
 	p.arrange()
@@ -501,7 +489,7 @@ func (p *Plan) plan(ctx context.Context, file *Service, now cluster) error {
 		if err != nil {
 			return err
 		}
-		v.fields = append(now.differences(was, v.want), file.canaryChanges(v.is)...)
+		v.fields = slices.Concat(now.differences(was, v.want), file.canaryChanges(v.is), v.readingChanges())
 		v.updated = len(v.fields) > 0
 		p.Warnings = append(p.Warnings, resumeWarnings(v.name, &was, &v.want)...)
 		if err := p.retry(ctx, v); err != nil {
@@ -569,6 +557,7 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 		return out, nil, err
 	}
 	warnings = append(warnings, p.keepHome(v, &posted, now)...)
+	warnings = append(warnings, now.choosePlatform(v, &posted)...)
 	auth := ""
 	if p.settings.Auth != nil && posted.TaskTemplate.ContainerSpec.Image != "" {
 		if auth, err = p.settings.Auth(posted.TaskTemplate.ContainerSpec.Image); err != nil {
@@ -602,14 +591,17 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 	for _, w := range append(more, fitted...) {
 		warnings = append(warnings, v.located(errors.New(w)).Error())
 	}
-	if wasCompose(is) { // an update keeps the fields that Docker's services lack
-		new(containerSettings).set(&out)
-	}
 	if v.Own != nil {
+		dropExternalLinks(is, &out)
 		v.Own(&out)
 	}
-	warnings = append(warnings, p.chooseAddresses(v, is, &out, now)...)
-	warnings = append(warnings, p.chooseMACs(v, is, &out, now)...)
+	if err := p.chooseAddresses(v, &out, now); err != nil {
+		return out, nil, v.located(err)
+	}
+	if more, err = p.chooseMACs(v, &out, now); err != nil {
+		return out, nil, v.located(err)
+	}
+	warnings = append(warnings, more...)
 	keepScope(is, &out, now)
 	if auth != "" {
 		out.Task.RegistryAuth = auth

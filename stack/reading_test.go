@@ -104,7 +104,7 @@ func TestReading(t *testing.T) {
 		"include": {files{"shop.yml": "include: [base.yml]\nservices: {web: {image: a}, db: {image: a}}",
 			"base.yml": "services: {common: {image: a}}"}, serviceNames, "[shop_common shop_db shop_web]", ""},
 		"include and override": {files{"shop.yml": "include: [base.yml]", "base.yml": web("command: a"),
-			"more.yml": web("command: b|c")}, command, `["b|c"]`, ""},
+			"more.yml": web("command: b|c")}, command, `["b|c"]`, "Compose splits"},
 		"include in a folder": {files{"shop.yml": "include: [{path: [a/base.yml, a/more.yml]}]", "a/.env": "D=site",
 			"a/base.yml": web("volumes: ['./$D:/s']"), "a/more.yml": "include: [b/db.yml]", "a/b/db.yml": "services: {}"},
 			mounts, "[bind:./a/site:/s]", ""},
@@ -136,39 +136,33 @@ func TestReading(t *testing.T) {
 			"[volume:shop_data:/d/]", ""},
 		"relative device": {files{"shop.yml": web("volumes: ['data:/d']") +
 			"volumes: {data: {driver: local, driver_opts: {type: none, o: bind, device: x}}}"},
-			func(r result) any { return r.web.Task.Mounts[0].DriverOpts["device"][:1] }, "/", "shop.yml:3: device x is read as"},
+			func(r result) any { return r.web.Task.Mounts[0].DriverOpts["device"][:1] }, "/", ""},
 		"tmpfs twice": {files{"shop.yml": web("tmpfs: /tmp, volumes: [{type: tmpfs, target: /tmp}]")}, mounts,
-			"[tmpfs::/tmp]", "shop.yml:2: service web: tmpfs /tmp is ignored"},
-		"wrong tmpfs": {files{"shop.yml": web("tmpfs: '/tmp:fast'")}, mounts, "[]", "tmpfs /tmp:fast is ignored"},
+			"[tmpfs::/tmp]", ""},
 		"privileged": {files{"shop.yml": web("privileged: true")}, func(r result) any { return r.web.Task.Privileged },
-			"true", "shop.yml:2: privileged takes effect, though 'docker stack' ignores it"},
+			"true", ""},
 		"address of a port": {files{"shop.yml": web("ports: ['127.0.0.1:80:80']"), "more.yml": web("user: a")},
-			func(r result) any { return r.web.Ports[0].Addr }, "127.0.0.1", "the address of a port takes effect"},
+			func(r result) any { return r.web.Ports[0].Addr }, "127.0.0.1", ""},
 		"numbers as text": {files{"shop.yml": compose + web("deploy: {replicas: '2', resources: {limits: {cpus: 0.5}}}")},
 			func(r result) any { return []any{r.web.Replicas, r.web.Task.Resources.NanoCPUs} }, "[2 500000000]", ""},
 		"nested key without effect": {files{"shop.yml": web("networks: {default: {interface_name: net0}}")},
 			serviceNames, "[shop_web]", "shop.yml:2: networks.interface_name is ignored"},
 		"label_file": {files{"shop.yml": web("label_file: l, labels: [a=own]"), "l": "a=1\nb=2"},
 			func(r result) any { return r.web.Task.Labels["a"] + r.web.Task.Labels["b"] }, "own2", ""},
-		"second document": {files{"shop.yml": web("command: a") + "---\n" + web("command: b")}, command, `["a"]`,
-			"only the first document is read"},
+		"second document": {files{"shop.yml": web("command: a") + "---\n" + web("command: b")}, command, `["b"]`, ""},
 		"documents of Compose": {files{"shop.yml": compose + web("command: a") + "---\n" + web("command: b")}, command,
 			`["b"]`, ""},
 
-		"variable of .env": {files{"shop.yml": web("environment: ['A=${TOKEN}']"), ".env": "TOKEN=t"}, env, "[A=t]",
-			"shop.yml: taken from .env, which 'docker stack' doesn't read: TOKEN"},
-		"name in .env": {files{"shop.yml": web("environment: [TOKEN]"), ".env": "TOKEN=t"}, env, "[TOKEN]",
-			"shop.yml:2: TOKEN has no value"},
+		"variable of .env": {files{"shop.yml": web("environment: ['A=${TOKEN}']"), ".env": "TOKEN=t"}, env, "[A=t]", ""},
+		"name in .env":     {files{"shop.yml": web("environment: [TOKEN]"), ".env": "TOKEN=t"}, env, "[TOKEN=t]", ""},
 		"name in .env of Compose": {files{"shop.yml": compose + web("environment: [TOKEN]"), ".env": "TOKEN=t"}, env,
 			"[TOKEN=t]", ""},
 		"wrong .env": {files{"shop.yml": web(""), ".env": "not a variable!"}, serviceNames, "[shop_web]",
 			"the stack is read without this file"},
-		"name of the project": {files{"shop.yml": web("command: $COMPOSE_PROJECT_NAME")}, command, `["mine"]`, ""},
-		"hash as a default":   {files{"shop.yml": web("command: '${A:-$2y$05}'")}, command, `["$2y$05"]`, ""},
-		"lone dollar": {files{"shop.yml": web("command: '5$ ${A:-b}'")}, command, `["5" "b"]`,
-			"shop.yml:2: a $ that begins no"},
-		"nested default": {files{"shop.yml": web("command: '${A:-${B}}'")}, command, `["${B}"]`,
-			"shop.yml:2: a variable in another variable's default is not replaced"},
+		"name of the project":       {files{"shop.yml": web("command: $COMPOSE_PROJECT_NAME")}, command, `["mine"]`, ""},
+		"hash as a default":         {files{"shop.yml": web("command: '${A:-$2y$05}'")}, command, `["$2y$05"]`, ""},
+		"lone dollar":               {files{"shop.yml": web("command: '5$ ${A:-b}'")}, command, `["5$" "b"]`, ""},
+		"nested default":            {files{"shop.yml": web("command: '${A:-${B}}'"), ".env": "B=b"}, command, `["b"]`, ""},
 		"nested default of Compose": {files{"shop.yml": compose + web("command: '${A:-${B:-b}}'")}, command, `["b"]`, ""},
 		"env_file of old Macs": {files{"shop.yml": web("env_file: e"), "e": "# note\rA=1\rB=2\r"}, env, "[A=1 B=2]",
 			"the lines end with carriage returns"},
@@ -184,9 +178,9 @@ func TestReading(t *testing.T) {
 		"on-missing-volume": {files{"shop.yml": web("deploy: {x-shoal: {on-missing-volume: empty}}") + "  db: {image: a}"},
 			func(r result) any { return r.web.OnMissingVolume + "," + r.specs["db"].OnMissingVolume }, "empty,", ""},
 
-		"replaced volume": {files{
+		"renamed volume": {files{
 			"shop.yml": web("volumes: ['data:/d']") + "volumes: {data: {driver_opts: {type: tmpfs, device: tmpfs}}}",
-			"more.yml": "volumes: {data: {name: kept}}"}, mounts, "[volume:kept:/d]", ""},
+			"more.yml": "volumes: {data: {name: kept}}"}, mounts, "[volume:kept:/dmap[device:tmpfs type:tmpfs]]", ""},
 		"replaced alias": {files{"shop.yml": web("networks: {default: {aliases: [dev]}}"),
 			"more.yml": compose + web("networks: {default: {aliases: [prod]}}")},
 			func(r result) any { return r.web.Networks[0].Aliases }, "[prod web]", ""},
@@ -195,10 +189,10 @@ func TestReading(t *testing.T) {
 			func(r result) any { return fmt.Sprint(len(r.web.Task.Secrets), r.web.Task.Secrets[0].Target) }, "1b", ""},
 		"replaced port": {files{"shop.yml": web("ports: ['8080:80']"), "more.yml": web("ports: ['8080:81']")}, ports,
 			"[8080:81/tcp]", ""},
-		"dropped port": {files{"shop.yml": web("ports: ['53:53', '53:53/udp']"), "more.yml": web("user: a")}, ports,
-			"[53:53/udp]", "shop.yml:2: service web: port 53:53/tcp is dropped"},
-		"false doesn't override": {files{"shop.yml": web("read_only: true"), "more.yml": web("read_only: false")},
-			func(r result) any { return r.web.Task.ReadOnly }, "true", "more.yml:2: service web: an empty value, false"},
+		"port of two protocols": {files{"shop.yml": web("ports: ['53:53', '53:53/udp']"), "more.yml": web("user: a")}, ports,
+			"[53:53/tcp 53:53/udp]", ""},
+		"false overrides": {files{"shop.yml": web("read_only: true"), "more.yml": web("read_only: false")},
+			func(r result) any { return r.web.Task.ReadOnly }, "false", ""},
 		"!override": {files{"shop.yml": web("ports: [80], read_only: true"),
 			"more.yml": web("ports: !override ['53:53', '53:53/udp'], read_only: !override false")},
 			func(r result) any { return []any{ports(r), r.web.Task.ReadOnly} }, "[[53:53/tcp 53:53/udp] false]", ""},
@@ -348,11 +342,6 @@ func FuzzLoad(f *testing.F) {
 				_, err = file.Config()
 			}
 			if err == nil && !raw {
-				if former := file.formerObjects(t.Context(), "shop"); former != nil {
-					for _, v := range former.Services {
-						fileFacts(v)
-					}
-				}
 				_, err = file.Objects("shop")
 			}
 			if err != nil && !strings.HasPrefix(err.Error(), "shop.yml") && !strings.HasPrefix(err.Error(), "more.yml") {

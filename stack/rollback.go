@@ -49,7 +49,7 @@ func NewRollback(ctx context.Context, c *public.Client, stack string) (*Plan, ti
 	if err != nil {
 		return nil, time.Time{}, whyNoRollback(ctx, plain, stack, err)
 	}
-	p, err := newPlan(ctx, plain, formerObjects(f), Settings{}, nil)
+	p, err := newPlan(ctx, plain, formerObjects(f), Settings{})
 	if err == nil {
 		p.warnOfJobs()
 	}

@@ -28,14 +28,7 @@ import (
 // service is a service in the words in which 'docker stack' posts it: in the same order, and
 // with the same things left out, so that either finds what the other made unchanged.
 func (f *File) service(stack string, s types.ServiceConfig) (out Service, err error) {
-	located := func(err error) error {
-		path := []string{"services", s.Name}
-		var a *at
-		if errors.As(err, &a) {
-			path = append(append(path, strings.Split(a.key, ".")...), a.item)
-		}
-		return fmt.Errorf("%s: service %s: %w", f.sources.Place(path...), s.Name, err)
-	}
+	located := func(err error) error { return f.located(s.Name, err) }
 	if s.Image == "" && !hasBackends(s) {
 		if s.Build != nil {
 			return out, located(wrong("build", "it has no image: build it, push or load it, and name it with 'image:'"))
@@ -55,6 +48,9 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 	c.CapabilityAdd, c.CapabilityDrop = capabilities(s.CapAdd, s.CapDrop)
 	out.Spec = swarm.ServiceSpec{Annotations: swarm.Annotations{Name: f.serviceName(stack, s.Name), Labels: stackLabels(stack, d.Labels)}}
 	out.Spec.Labels[LabelImage] = s.Image
+	if links := externalLinks(s); len(links) > 0 {
+		out.Spec.Labels[labelLinks] = strings.Join(links, " ")
+	}
 	t := &out.Spec.TaskTemplate
 	t.ContainerSpec = c
 	t.Networks, _ = f.attachments(stack, s) // Load has reported the warnings
@@ -98,8 +94,22 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 	}
 	out.Own = func(to *spec.ServiceSpec) { _ = own.set(to) } // the last step has found no error
 	out.chosen, out.macs = f.chosenAddresses(stack, s), f.chosenMACs(stack, s)
+	out.platform = s.Platform
 	out.Place, out.tie = f.sources.Place("services", s.Name), f.tie(s)
 	return out, nil
+}
+
+// located adds to an error about a service of the files its name, and the line of its key. It returns nil for nil.
+func (f *File) located(service string, err error) error {
+	if err == nil {
+		return nil
+	}
+	path := []string{"services", service}
+	var a *at
+	if errors.As(err, &a) {
+		path = append(append(path, strings.Split(a.key, ".")...), a.item)
+	}
+	return fmt.Errorf("%s: service %s: %w", f.sources.Place(path...), service, err)
 }
 
 // tagged is an image's name with its tag, as Docker's command posts it. One that is wrong stays
@@ -208,14 +218,25 @@ func (f *File) resources(service string, r types.Resources) (*swarm.ResourceRequ
 // restart prefers what deploy says. What is said in the way of single containers counts
 // otherwise.
 func restart(single string, r *types.RestartPolicy) (*swarm.RestartPolicy, error) {
-	if r != nil {
-		return &swarm.RestartPolicy{Condition: swarm.RestartPolicyCondition(r.Condition), Delay: duration(r.Delay), MaxAttempts: r.MaxAttempts, Window: duration(r.Window)}, nil
+	if r == nil {
+		return singleRestart(single)
 	}
+	out := &swarm.RestartPolicy{Condition: swarm.RestartPolicyCondition(r.Condition), Delay: duration(r.Delay), MaxAttempts: r.MaxAttempts, Window: duration(r.Window)}
+	if other, _ := singleRestart(single); r.Condition == "" && other != nil && other.Condition != swarm.RestartPolicyConditionAny {
+		out.Condition, out.MaxAttempts = other.Condition, cmp.Or(out.MaxAttempts, other.MaxAttempts)
+	}
+	return out, nil
+}
+
+// singleRestart returns the policy of the key restart, or nil without that key.
+func singleRestart(single string) (*swarm.RestartPolicy, error) {
 	name, most, limited := strings.Cut(single, ":")
 	out := &swarm.RestartPolicy{}
 	switch name {
-	case "", types.RestartPolicyNo:
+	case "":
 		return nil, nil
+	case types.RestartPolicyNo:
+		out.Condition = swarm.RestartPolicyConditionNone
 	case types.RestartPolicyAlways, types.RestartPolicyUnlessStopped:
 		out.Condition = swarm.RestartPolicyConditionAny
 	case types.RestartPolicyOnFailure:
@@ -257,6 +278,7 @@ func (f *File) attachments(stack string, s types.ServiceConfig) (out []swarm.Net
 		out = append(out, a)
 	}
 	slices.SortFunc(out, func(a, b swarm.NetworkAttachmentConfig) int { return cmp.Compare(a.Target, b.Target) })
+	f.byPriority(stack, s, out)
 	return docker.FitAttachments(out, len(s.Ports) > 0, func(name string) (exists, internal bool) {
 		n, exists := made[name]
 		return exists, n.Internal || spec.OnLAN(n.Driver)
@@ -348,9 +370,7 @@ func (f *File) mounts(stack string, s types.ServiceConfig) (out []mount.Mount, e
 				m.VolumeOptions.DriverConfig = &mount.Driver{Name: of.Driver, Options: of.DriverOpts}
 			}
 		case mount.TypeBind:
-			if v.Bind != nil && (v.Bind.Propagation != "" || f.createsSource(v)) {
-				m.BindOptions = &mount.BindOptions{Propagation: mount.Propagation(v.Bind.Propagation), CreateMountpoint: f.createsSource(v)}
-			}
+			m.BindOptions = bindOptions(v)
 		case mount.TypeTmpfs:
 			if v.Tmpfs != nil {
 				m.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: int64(v.Tmpfs.Size), Mode: os.FileMode(v.Tmpfs.Mode)}

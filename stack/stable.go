@@ -2,12 +2,10 @@ package stack
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
@@ -16,8 +14,7 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// This file has stable addresses, and the keys ipv4_address and ipv6_address. A swarm ignores these keys, and so did
-// earlier versions. So an address that a service can't have is a warning, and the service is deployed without it.
+// This file has stable addresses, and the keys ipv4_address and ipv6_address.
 
 // parseStable reads the key stable-addresses.
 func parseStable(word string) (string, error) {
@@ -53,8 +50,9 @@ func (c cluster) attachmentTo(s spec.ServiceSpec, network string) int {
 	return slices.IndexFunc(s.Networks, func(a spec.NetworkAttachment) bool { return a.Network == ref })
 }
 
-// chooseAddresses gives a spec the addresses that its file chooses. It returns a warning if the service can't have them.
-func (p *Plan) chooseAddresses(v Service, is *shoalv1.Service, out *spec.ServiceSpec, now cluster) (warnings []string) {
+// chooseAddresses gives a spec the addresses that its file chooses. It fails if the service can't have them, because
+// their users would reach somebody else.
+func (p *Plan) chooseAddresses(v Service, out *spec.ServiceSpec, now cluster) error {
 	out.Networks = slices.Clone(out.Networks)
 	for i := range out.Networks {
 		out.Networks[i].ReplicaAddrs, out.Networks[i].MAC = nil, ""
@@ -62,68 +60,31 @@ func (p *Plan) chooseAddresses(v Service, is *shoalv1.Service, out *spec.Service
 	if len(v.chosen) == 0 {
 		return nil
 	}
-	with, err := p.withAddresses(v, is, out.Clone(), now)
-	if err == nil {
-		*out = with
-		return nil
-	}
-	var texts []string
-	for _, c := range v.chosen {
-		texts = append(texts, c.text)
-	}
-	return []string{fmt.Sprintf("%s; so the address %s is ignored", v.located(err), strings.Join(texts, " and "))}
-}
-
-func (p *Plan) withAddresses(v Service, is *shoalv1.Service, s spec.ServiceSpec, now cluster) (spec.ServiceSpec, error) {
 	for _, c := range v.chosen {
 		addr, err := spec.ParseAddr(c.text)
 		if err != nil {
-			return s, fmt.Errorf("%q is not an address", c.text)
+			return fmt.Errorf("%q is not an address: correct it, or remove it", c.text)
 		}
-		i := now.attachmentTo(s, c.network)
+		i := now.attachmentTo(*out, c.network)
 		if i < 0 {
-			return s, fmt.Errorf("the service has no address on network %s", c.network)
+			return fmt.Errorf("it has no address on network %s: remove the address %s", c.network, c.text)
 		}
-		s.Networks[i].ReplicaAddrs = append(s.Networks[i].ReplicaAddrs, addr)
+		out.Networks[i].ReplicaAddrs = append(out.Networks[i].ReplicaAddrs, addr)
 	}
-	return s, p.mayChoose(v, is, s, spec.LevelStableAddresses, choosesAddress)
+	return p.mayChoose(v, *out, spec.LevelStableAddresses, "ipv4_address and ipv6_address")
 }
 
-// mayChoose says why a service can't have the addresses of a spec. chooses reports whether a spec has some of their kind.
-func (p *Plan) mayChoose(v Service, is *shoalv1.Service, s spec.ServiceSpec, level int, chooses func(*shoalv1.ServiceSpec) bool) error {
+// mayChoose says why a service can't have the addresses of a spec, which some keys have chosen.
+func (p *Plan) mayChoose(v Service, s spec.ServiceSpec, level int, keys string) error {
 	switch err := s.Validate(); {
 	case err != nil:
-		return err
+		return fmt.Errorf("%w; or remove %s", err, keys)
 	case v.Canary != nil:
-		return errors.New("the two versions of a canary can't share an address")
+		return fmt.Errorf("the two versions of a canary can't share an address: remove the canary, or %s", keys)
 	case p.level < level:
-		return fmt.Errorf("a chosen address needs feature level %d on all nodes: upgrade Shoal on them", level)
-	case p.unchosen[s.Name] != nil:
-		return p.unchosen[s.Name]
-	case is != nil && s.StableAddresses != spec.StableOn && !chooses(is.GetSpec()):
-		// Its file may be unchanged since a version that ignored the key.
-		return fmt.Errorf("it runs without a chosen address, and gets one only if you set %s.stable-addresses to true", shoalPath)
+		return fmt.Errorf("a chosen address needs feature level %d on all nodes: upgrade Shoal on them, or remove %s", level, keys)
 	}
 	return nil
-}
-
-func choosesAddress(s *shoalv1.ServiceSpec) bool {
-	return slices.ContainsFunc(s.GetNetworks(), func(a *shoalv1.NetworkAttachment) bool { return len(a.ReplicaAddrs) > 0 })
-}
-
-// errReplan asks for a new plan, without the addresses of Plan.unchosen.
-var errReplan = errors.New("the managers refuse a chosen address")
-
-// giveUpAddresses notes the refused services that choose an address, and reports whether there are any. If the address
-// isn't the reason, the next plan is refused too.
-func (p *Plan) giveUpAddresses(refused map[object]error) (found bool) {
-	for _, v := range p.order {
-		if err := refused[object{"service", v.name}]; err != nil && v.file != nil && v.file.former == nil &&
-			(choosesAddress(api.ServiceSpec(v.want)) || choosesMAC(api.ServiceSpec(v.want))) {
-			p.unchosen[v.name], found = err, true
-		}
-	}
-	return found
 }
 
 // sparing returns a spec as a request that asks its networks to spare the addresses which the plan's services choose.

@@ -90,11 +90,7 @@ func (p *Plan) checkVolumes(ctx context.Context, now cluster) error {
 				c = &volumeCheck{Plan: p, copies: listed.Copies, lists: map[string][]*shoalv1.Volume{},
 					nodes: byName(slices.Collect(maps.Values(now.nodes)), (*shoalv1.NodeInfo).GetId)}
 			}
-			err := c.check(ctx, v, m, old, changed)
-			if len(m.DriverOpts) == 0 || spec.VolumePlugin(m.Driver) != "" { // else the replicas of any version fail
-				err = p.tolerated(err)
-			}
-			errs = append(errs, err)
+			errs = append(errs, c.check(ctx, v, m, old, changed))
 		}
 	}
 	return joined(errs...)

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/conceal"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -171,7 +172,7 @@ func (p *plan) replace(subject string, replicas int, policy spec.UpdateConfig) {
 }
 
 // differences lists what a new spec changes. Of most settings it gives only the names, because
-// values such as the environment can be secret.
+// values such as variables and the command can be secret.
 func differences(was, now *shoalv1.ServiceSpec) (out []string) {
 	add := func(what, a, b string) {
 		if a != b {
@@ -179,10 +180,12 @@ func differences(was, now *shoalv1.ServiceSpec) (out []string) {
 		}
 	}
 	add("Image", familiar(was.GetTask().GetContainer().GetImage()), familiar(now.GetTask().GetContainer().GetImage()))
-	add("Command", shellquote.Join(was.GetTask().GetCommand()...), shellquote.Join(now.GetTask().GetCommand()...))
 	add("Replicas", fmt.Sprint(was.GetReplicas()), fmt.Sprint(now.GetReplicas()))
 	add("Constraints", strings.Join(was.GetConstraints(), ", "), strings.Join(now.GetConstraints(), ", "))
-	covered := map[string]bool{"task": true, "container": true, "image": true, "command": true, "replicas": true, "constraints": true, "docker": true}
+	for _, line := range conceal.Changes(was.GetTask().GetEnv(), now.GetTask().GetEnv()) {
+		out = append(out, "Variable "+line+".")
+	}
+	covered := map[string]bool{"task": true, "container": true, "image": true, "env": true, "replicas": true, "constraints": true, "docker": true}
 	var others []string
 	for _, pair := range [][2]proto.Message{{was, now}, {was.GetTask(), now.GetTask()}, {was.GetTask().GetContainer(), now.GetTask().GetContainer()}} {
 		a, b := pair[0].ProtoReflect(), pair[1].ProtoReflect()

@@ -10,9 +10,6 @@ services:
     logging: {driver: syslog}
     # Fields that 'docker stack' warns of.
     build: .
-    container_name: old
     expose: ["80"]
-    links: [gelf]
     privileged: true
-    network_mode: bridge
     security_opt: ["no-new-privileges:true"]

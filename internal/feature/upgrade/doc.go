@@ -6,7 +6,7 @@
 //   - outlook: what shoal upgrade check lists
 //
 // Elsewhere: internal/base/levels, spec/rules.go, control/level.go, control/state/earlier.go, control/state/level.go,
-// stack/earlier.go, cmd/shoal/internal/upgradecmd, integration/internal/released.
+// cmd/shoal/internal/upgradecmd, integration/internal/released.
 //
 // Feature level: 22.
 //

@@ -22,6 +22,7 @@ var allowed = map[string]struct {
 	"stack/internal/reader/merge.go":          {3, "errors of Docker's loader"},
 	"stack/internal/reader/places.go":         {6, "errors of Docker's loader and schema"},
 	"stack/internal/reader/source.go":         {7, "errors of the YAML parser"},
+	"stack/internal/reader/variables.go":      {1, "errors of the parser of .env"},
 	"vip/ipvs/ipvs.go":                        {2, "the output of modprobe"},
 
 	"internal/feature/routes/onleader/dnschallenge/providers.go": {1, "the library has Cloudflare's codes only in its message"},

@@ -13,7 +13,7 @@ import (
 )
 
 // bind returns a model in the types of Compose, which have fields for the keys of both formats.
-func (r *reader) bind(model map[string]any, docker bool) (*types.Project, error) {
+func (r *reader) bind(model map[string]any) (*types.Project, error) {
 	p := &types.Project{Name: projectName, WorkingDir: r.dir, Environment: types.Mapping{}, Extensions: extensions(model),
 		Services: types.Services{}, DisabledServices: types.Services{}}
 	maps.Copy(p.Environment, r.vars.file)
@@ -41,7 +41,7 @@ func (r *reader) bind(model map[string]any, docker bool) (*types.Project, error)
 		if err := r.ctx.Err(); err != nil {
 			return nil, err
 		}
-		service, err := r.bindService(name, s, docker)
+		service, err := r.bindService(name, s)
 		if err != nil {
 			return nil, err
 		}
@@ -62,9 +62,8 @@ const contentKey = "x-content"
 // projectName is the name of every project. Objects get their names from the stack.
 const projectName = "stack"
 
-// bindService returns a service in the types of Compose. A wrong value is dropped with a warning if its key has
-// no effect, or if 'docker stack' ignores the key and accepts the stack.
-func (r *reader) bindService(name string, s map[string]any, docker bool) (types.ServiceConfig, error) {
+// bindService returns a service in the types of Compose. A wrong value is dropped if its key has no effect.
+func (r *reader) bindService(name string, s map[string]any) (types.ServiceConfig, error) {
 	bind := func(s map[string]any) (out types.ServiceConfig, err error) {
 		known, extra := map[string]any{}, map[string]any{}
 		for key, v := range s {
@@ -91,10 +90,7 @@ func (r *reader) bindService(name string, s map[string]any, docker bool) (types.
 			}
 			place := r.sources.Place("services", name, key)
 			if _, noEffect := r.keys.Ignored[key]; !noEffect {
-				if !docker || slices.Contains(dockerKeys, key) {
-					return out, fmt.Errorf("%s: service %s: %w", place, name, err)
-				}
-				r.warn("%s: service %s: %s is ignored: %v", place, name, key, err)
+				return out, fmt.Errorf("%s: service %s: %w", place, name, err)
 			}
 			delete(s, key)
 		}
@@ -138,8 +134,10 @@ func (r *reader) enabled(profiles []any) bool {
 		slices.ContainsFunc(r.profiles(), func(p string) bool { return p == "*" || slices.Contains(profiles, any(p)) })
 }
 
+const profilesVariable = "COMPOSE_PROFILES"
+
 // profiles returns the profiles that the user has chosen.
 func (r *reader) profiles() []string {
-	text, _ := r.vars.lookup("COMPOSE_PROFILES")
+	text, _ := r.vars.lookup(profilesVariable)
 	return strings.FieldsFunc(text, func(c rune) bool { return c == ',' || c == ' ' })
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/override"
@@ -19,20 +20,67 @@ import (
 type Compose struct {
 	// Project is the value of $COMPOSE_PROJECT_NAME. If it is empty, the files or their directory name the project.
 	Project string
-	// Rewrite changes the merged model before it is bound to types, and returns warnings. deployed reports whether
-	// the chosen profiles include a service.
-	Rewrite func(model map[string]any, sources Sources, deployed func(service map[string]any) bool) ([]string, error)
 }
 
 // ErrNoProject is the error of a directory without a Compose file.
 var ErrNoProject = errors.New("this directory has no compose.yaml or docker-compose.yml: name the file with -c")
 
-// projectFiles returns the files that Compose reads in the working directory if the user names none.
-func (r *reader) projectFiles(shell map[string]string) ([]string, error) {
-	vars, err := r.withDotEnv(&variables{shell: shell}, ".")
+// findProject returns the variables that Compose has before it knows the project's directory, and the project's files.
+// named are those that the user has named.
+func (r *reader) findProject(vars *variables, named []string) (_ *variables, files []string, err error) {
+	switch list := vars.shell[envFilesVariable]; {
+	case list != "":
+		vars, err = r.withFiles(vars, strings.Split(list, ","))
+	case len(named) == 0:
+		vars, err = r.withProjectEnv(vars, ".")
+	}
+	if err != nil || len(named) > 0 {
+		return vars, named, err
+	}
+	files, err = projectFiles(vars)
+	return vars, files, err
+}
+
+// Variables that choose the files with a project's variables.
+const (
+	envFilesVariable = "COMPOSE_ENV_FILES"
+	noEnvVariable    = "COMPOSE_DISABLE_ENV_FILE"
+)
+
+// withProjectEnv returns v with the variables of a directory's .env, unless Compose is told to read other files or none.
+func (r *reader) withProjectEnv(v *variables, dir string) (*variables, error) {
+	if r.compose == nil {
+		return r.withDotEnv(v, dir)
+	}
+	if v.shell[envFilesVariable] != "" {
+		return v, nil
+	}
+	if off, err := disablesEnv(v); off || err != nil {
+		return v, err
+	}
+	out, err := r.withDotEnv(v, dir)
 	if err != nil {
 		return nil, err
 	}
+	off, err := disablesEnv(out)
+	if off { // Compose still takes its own settings from the file
+		maps.DeleteFunc(out.file, func(name, _ string) bool { return !strings.HasPrefix(name, "COMPOSE_") })
+	}
+	return out, err
+}
+
+// disablesEnv reports whether some variables tell Compose to leave .env unread.
+func disablesEnv(v *variables) (bool, error) {
+	text, set := v.lookup(noEnvVariable)
+	off, err := strconv.ParseBool(text)
+	if set && err != nil {
+		return false, fmt.Errorf("$%s is no boolean: set it to true or false", noEnvVariable)
+	}
+	return off, nil
+}
+
+// projectFiles returns the files that Compose reads in the working directory if the user names none.
+func projectFiles(vars *variables) ([]string, error) {
 	if list, _ := vars.lookup("COMPOSE_FILE"); list != "" {
 		separator, _ := vars.lookup("COMPOSE_PATH_SEPARATOR")
 		return strings.Split(list, cmp.Or(separator, string(os.PathListSeparator))), nil
@@ -82,7 +130,9 @@ func (r *reader) mergedByCompose(layers []*layer) (*layer, error) {
 	out := *layers[0]
 	for _, l := range layers[1:] {
 		out.others = append(out.others, l.source)
-		l.clear(out.model)
+		if err := r.supersede(l, out.model); err != nil {
+			return nil, err
+		}
 		err := guarded(func() (err error) { out.model, err = override.Merge(out.model, l.model); return err })
 		if err != nil {
 			return nil, Sources{l.source}.Located(err)
@@ -104,16 +154,6 @@ func (r *reader) mergedByCompose(layers []*layer) (*layer, error) {
 	return &out, nil
 }
 
-// rewrite calls [Compose.Rewrite].
-func (r *reader) rewrite(model map[string]any) error {
-	if r.compose == nil || r.raw {
-		return nil
-	}
-	warnings, err := r.compose.Rewrite(model, r.sources, func(s map[string]any) bool { return r.enabled(listOf(s["profiles"])) })
-	r.warnings = append(r.warnings, warnings...)
-	return err
-}
-
 // place returns FILE:LINE of a key, in the last of the layer's files that has it.
 func (l *layer) place(path ...string) string {
 	return append(Sources{l.source}, l.others...).Place(path...)
@@ -132,41 +172,28 @@ func composeWords(key string, v any) ([]string, error) {
 	return words, nil
 }
 
-// settleCommands gives a merged service the command and the entrypoint that Compose would run. Without
-// [Options.Compose], it only warns where these differ.
-func (r *reader) settleCommands(name string, files []map[string]any, out map[string]any) {
+// settleCommands gives a service the command and the entrypoint that Compose would run. written has them as the files
+// do. Without [Options.Compose], it only warns where Compose splits them into other words.
+func (r *reader) settleCommands(name string, written, out map[string]any) error {
 	for _, key := range []string{"command", "entrypoint"} {
-		written := files[len(files)-1][key]
-		if written == nil || r.raw || r.compose == nil && len(files) > 1 { // warnOfMerge has the case of several files
+		if written[key] == nil || r.raw {
 			continue
 		}
-		words, err := composeWords(key, written)
-		place := r.sources.Place("services", name, key)
+		words, err := composeWords(key, written[key])
+		place, all := r.sources.Place("services", name, key), listOf(out[key])
 		switch {
-		case err != nil || slices.Equal(anyList(words), listOf(out[key])):
-		case r.compose != nil:
+		case err != nil || slices.Equal(anyList(words), all):
+		case r.compose != nil && len(words) < len(all):
+			return fmt.Errorf("%s: service %s: Compose drops the end of this %s, from the first of | ; & < or >: write a list, "+
+				`like '%[3]s: [sh, -c, "one && two"]'`, place, name, key)
+		case r.compose != nil || len(all) == 0:
 			out[key] = anyList(words)
-		case out[key] == nil && key == "entrypoint":
-			r.warn(`%s: service %s: an empty entrypoint is ignored, as in 'docker stack': write 'entrypoint: [""]' to remove the image's`,
-				place, name)
 		default:
 			r.warn("%s: service %s: Compose splits this %s into other words than 'docker stack': write a list, like "+
 				`'%[3]s: [sh, -c, "one && two"]'`, place, name, key)
 		}
 	}
-}
-
-// keepCreatedSources restores create_host_path in a merged service, because Docker's types have no field for it.
-func keepCreatedSources(written, out map[string]any) {
-	created := map[string]bool{}
-	for _, m := range listOf(written["volumes"]) {
-		created[textAt(m, "target")] = Get(m, "bind", "create_host_path") == true
-	}
-	for _, m := range listOf(out["volumes"]) {
-		if created[textAt(m, "target")] {
-			madeAt(mapAt(m), "bind")["create_host_path"] = true
-		}
-	}
+	return nil
 }
 
 // wordPaths are the keys whose values are a command, or one of its words.

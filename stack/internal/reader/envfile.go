@@ -23,8 +23,12 @@ func (r *reader) readComposeEnvFile(l *layer, path string, own, env map[string]a
 		}
 	}
 	maps.Copy(known, l.vars.file)
-	if err := r.readDotEnv(path, &variables{shell: l.vars.shell, file: known}, values); err != nil {
+	gaps, err := r.readDotEnv(path, &variables{shell: l.vars.shell, file: known, gaps: l.vars.gaps}, values)
+	if err != nil {
 		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(gaps)) {
+		r.gaps = append(r.gaps, gaps[name]...)
 	}
 	for name, value := range values {
 		env[name] = value

@@ -1,6 +1,7 @@
 package reader
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -27,31 +28,38 @@ func (r *reader) environment(l *layer, name string, s map[string]any) error {
 	return r.inherit(l, env, l.place("services", name, "environment"))
 }
 
-// inherit gives the variables without a value, or with an empty one, the value from the shell, as Docker does.
-// In a file that only Compose accepts, a variable without a value can also come from .env.
+// inherit gives the variables without a value the one from the shell or from .env.
 func (r *reader) inherit(l *layer, env map[string]any, place string) error {
 	for _, name := range slices.Sorted(maps.Keys(env)) {
-		if v := env[name]; r.raw || v != nil && (v != "" || r.compose != nil) {
+		if r.raw || env[name] != nil {
 			continue
 		}
-		value, ok := l.vars.lookup(name)
-		switch {
-		case !ok || l.vars.onlyInFile(name) && env[name] != nil:
-		case l.vars.onlyInFile(name) && l.docker:
-			r.warn("%s: %s has no value, as 'docker stack' doesn't read .env: write %[2]s=${%[2]s} to use the "+
-				"value in .env", place, name)
-		default:
-			if err := r.budget.spend(len(value), 0); err != nil {
-				return fmt.Errorf("%s: %w", place, err)
-			}
-			if env[name] != nil && value != "" {
-				r.warn("%s: %s is empty, so it gets its value from the shell, as in 'docker stack': write '%[2]s: ${%[2]s}' "+
-					"for that, or add --compose to keep it empty", place, name)
-			}
+		value, ok, err := r.passOn(l, name, place)
+		if err != nil {
+			return err
+		}
+		if ok {
 			env[name] = value
 		}
 	}
 	return nil
+}
+
+// passOn returns the value for a service's variable that has only a name, and whether there is one.
+func (r *reader) passOn(l *layer, name, place string) (value string, ok bool, _ error) {
+	value, ok = l.vars.lookup(name)
+	if err := cmp.Or(l.vars.unreadable(name), r.budget.spend(len(value), 0)); err != nil {
+		return "", false, fmt.Errorf("%s: %w", place, err)
+	}
+	if !ok {
+		r.gaps = append(r.gaps, Gap{Variable: name, Place: place, Text: name})
+		return "", false, nil
+	}
+	for _, g := range l.vars.gapsIn("${" + name + "}") {
+		g.Text = name + "=" + value
+		r.gaps = append(r.gaps, g)
+	}
+	return value, true, nil
 }
 
 // readFiles moves the content of a service's env_file and label_file below its environment and its labels.
@@ -70,15 +78,12 @@ func (r *reader) readFiles(l *layer, name string, s map[string]any) error {
 		}
 	}
 	if len(env) > 0 {
-		if err := r.inherit(l, env, place("env_file")); err != nil {
-			return err
-		}
 		maps.Copy(env, mapAt(s, "environment"))
 		s["environment"] = env
 	}
 	labels := map[string]string{}
 	for _, file := range listOf(s["label_file"]) {
-		if err := r.readDotEnv(fmt.Sprint(file), &variables{}, labels); err != nil {
+		if _, err := r.readDotEnv(fmt.Sprint(file), &variables{}, labels); err != nil {
 			return fmt.Errorf("%s: service %s: label_file: %w", place("label_file"), name, err)
 		}
 	}
@@ -107,17 +112,22 @@ func (r *reader) readEnvFile(l *layer, path string, raw bool, env map[string]any
 		r.warn("%s: the lines end with carriage returns, which 'docker stack' reads as one line: "+
 			"save the file with line feeds", path)
 	}
+	var failed error
 	lines, err := kvfile.ParseFromReader(strings.NewReader(text), func(name string) (string, bool) {
-		value, ok := l.vars.lookup(name)
-		return value, ok && r.budget.spend(len(value), 0) == nil && (!l.docker || !l.vars.onlyInFile(name))
+		value, ok, err := r.passOn(l, name, path)
+		failed = cmp.Or(failed, err)
+		return value, ok
 	})
 	if split := textfile.SplitValue(path, text); err != nil && split != nil && !raw {
 		return fmt.Errorf("%w: move the variable to the key environment, or add --compose", split)
 	}
-	if err == nil {
-		err = r.budget.spend(0, len(lines))
-	}
 	if err != nil {
+		return wrongEnvFile(path, text)
+	}
+	if failed != nil {
+		return failed
+	}
+	if err := r.budget.spend(0, len(lines)); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	for _, line := range lines {
@@ -128,4 +138,14 @@ func (r *reader) readEnvFile(l *layer, path string, raw bool, env map[string]any
 		r.warnOfLiterals(path, text)
 	}
 	return nil
+}
+
+// wrongEnvFile returns the error for an env_file that can't be parsed. That of the parser quotes the line, which can be a password.
+func wrongEnvFile(path, text string) error {
+	n := slices.IndexFunc(strings.Split(text, "\n"), func(line string) bool {
+		_, err := kvfile.ParseFromReader(strings.NewReader(line), nil)
+		return err != nil
+	})
+	return fmt.Errorf("%s:%d: the line is not NAME=VALUE, or is too long: write a name without spaces and without export, "+
+		"or add --compose", path, n+1)
 }

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	composeschema "github.com/compose-spec/compose-go/v2/schema"
 	composetemplate "github.com/compose-spec/compose-go/v2/template"
@@ -27,47 +25,41 @@ const (
 type layer struct {
 	*source
 	vars    *variables
-	docker  bool // 'docker stack' accepts the document, so Docker's rules read it
+	docker  bool // 'docker stack' accepts the document, so Docker's schema checks it
 	model   map[string]any
 	cleared [][]string // paths of the keys with !reset or !override
 	others  Sources    // the later files that Compose's rules have merged into it
+
+	serviceGaps map[string][]Gap // by the services' names
 }
 
 // expansion is an attempt to make a layer.
 type expansion struct {
 	layer
-	raw      bool
-	compose  bool
-	budget   budget
-	selects  func(path []string) bool // see Options.Only
-	unset    map[string]bool          // variables without a value and without a default
-	fromFile map[string]bool          // variables that .env gave their values
-	warnings []string
-	noted    map[*yaml.Node]string // see source.surprises
+	raw       bool
+	compose   bool
+	budget    budget
+	selects   func(path []string) bool // see Options.Only
+	gaps      []Gap
+	ambiguous map[string]Ambiguity
+	used      map[string]string // see reader
+	warnings  []string
 }
 
-// layers returns the documents of a file. If the user named the file and 'docker stack' accepts it, Docker's
-// rules apply. Otherwise those of Compose apply.
+// layers returns the documents of a file. A file that the user has named can have the forms of 'docker stack'
+// or those of Compose.
 func (r *reader) layers(s *source, vars *variables) ([]*layer, error) {
-	if s.named && r.compose == nil {
+	if s.rest != nil {
+		return nil, s.rest
+	}
+	if s.named && r.compose == nil && len(s.docs) == 1 {
 		e, err := r.expand(layer{source: s, vars: vars, docker: true}, s.docs[0])
 		if errors.As(err, new(tooMuch)) {
 			return nil, err
 		}
 		if err == nil && len(e.cleared) == 0 && dockerschema.Validate(e.model, "") == nil {
-			if len(s.docs) > 1 || s.rest != nil {
-				r.warn("%s: only the first document is read, as in 'docker stack': "+
-					"put what follows the line --- into a file of its own", s.name)
-			}
-			if len(e.fromFile) > 0 {
-				r.warn("%s: taken from .env, which 'docker stack' doesn't read: %s", s.name, names(e.fromFile))
-			}
-			s.docs, s.unread = s.docs[:1], s.docs[1:]
 			return []*layer{r.accept(e)}, nil
 		}
-	}
-	if s.rest != nil {
-		return nil, s.rest
 	}
 	if r.documents += len(s.docs) - 1; r.documents > MaxFiles {
 		return nil, fmt.Errorf("%s: more than %d documents follow a line ---: join some of them", s.name, MaxFiles)
@@ -90,8 +82,9 @@ func (r *reader) layers(s *source, vars *variables) ([]*layer, error) {
 func names(set map[string]bool) string { return strings.Join(slices.Sorted(maps.Keys(set)), ", ") }
 
 func (r *reader) expand(l layer, doc *yaml.Node) (*expansion, error) {
-	e := &expansion{layer: l, raw: r.raw, compose: r.compose != nil, selects: r.selects, budget: r.budget, unset: map[string]bool{},
-		fromFile: map[string]bool{}, noted: map[*yaml.Node]string{}}
+	e := &expansion{layer: l, raw: r.raw, compose: r.compose != nil, selects: r.selects, budget: r.budget,
+		ambiguous: map[string]Ambiguity{}, used: r.used}
+	e.serviceGaps = map[string][]Gap{}
 	v, err := e.value(doc, nil)
 	e.model, _ = v.(map[string]any)
 	delete(e.model, "version") // every version is read alike
@@ -101,8 +94,8 @@ func (r *reader) expand(l layer, doc *yaml.Node) (*expansion, error) {
 // accept returns the layer of an attempt, and takes over what the attempt counted.
 func (r *reader) accept(e *expansion) *layer {
 	r.budget = e.budget
-	maps.Copy(r.unset, e.unset)
-	maps.Copy(e.surprises, e.noted)
+	maps.Copy(r.ambiguous, e.ambiguous)
+	r.keepGaps(&e.layer, e.gaps)
 	for _, w := range e.warnings {
 		r.warn("%s", w)
 	}
@@ -183,13 +176,7 @@ func (e *expansion) scalar(n *yaml.Node, path []string) (v any, err error) {
 	if err := plain.Decode(&v); err != nil {
 		return nil, err
 	}
-	if t, ok := v.(time.Time); ok {
-		if e.compose {
-			return n.Value, nil
-		}
-		e.warn(n, "%s is read as the date %q, as in 'docker stack': put quotes around it", n.Value, t)
-		return t.String(), nil
-	}
+	v = e.asWritten(n, v, path)
 	if err := checkWord(v, n.Value, path); err != nil {
 		return nil, err
 	}
@@ -200,7 +187,7 @@ func (e *expansion) scalar(n *yaml.Node, path []string) (v any, err error) {
 	case e.raw:
 		return v, nil
 	default:
-		if v, err = e.substitute(n, text); err != nil {
+		if v, err = e.substitute(n, path, text); err != nil {
 			return nil, err
 		}
 		substituted = v != text
@@ -208,81 +195,38 @@ func (e *expansion) scalar(n *yaml.Node, path []string) (v any, err error) {
 	if isText && matches("services.*.ports.*", path) {
 		return v, e.budget.spendOnPorts(v.(string))
 	}
-	v, err = typed(v, path, e.docker, substituted)
-	e.warnOfMisread(n, v, path)
-	return v, err
-}
-
-func (e *expansion) warn(n *yaml.Node, format string, args ...any) {
-	e.noted[n] = fmt.Sprintf(format, args...)
-	e.warnings = append(e.warnings, e.at(n)+": "+e.noted[n])
-}
-
-// plainRE finds variables that are empty when they are not set.
-var plainRE = regexp.MustCompile(`\$(?:\{([A-Za-z_]\w*)\}|([A-Za-z_]\w*))`)
-
-// surprises are the forms of variables that Docker reads differently than a shell and Compose.
-var surprises = []struct {
-	form *regexp.Regexp
-	text string
-}{
-	{regexp.MustCompile(`\$[A-Za-z_]\w*:?[-?]`), "the text after $NAME is read as its default or message, " +
-		"as in 'docker stack': write ${NAME} to keep that text"},
-	{regexp.MustCompile(`\$\{\w+:?-[^}]*\$[{A-Za-z_]`), "a variable in another variable's default is not replaced, " +
-		"as in 'docker stack': set the outer variable without a default"},
-	{regexp.MustCompile(`\$\{\w+:?\?[^}]*-`), "the hyphen in the message of ${NAME:?message} begins a default, " +
-		"as in 'docker stack': remove the hyphen"},
+	return typed(v, path, e.docker, substituted)
 }
 
 // projectVariable is the variable that Compose's loader sets itself.
 const projectVariable = "COMPOSE_PROJECT_NAME"
 
-// dockerRE finds the variables that Docker knows.
-var dockerRE = regexp.MustCompile(`\$\{[A-Za-z_]\w*(:?[-?][^}]*)?\}|\$[A-Za-z_]`)
-
-// substitute replaces the variables in the text of a node.
-func (e *expansion) substitute(n *yaml.Node, text string) (out string, err error) {
+// substitute replaces the variables in the text of a node, by the rules of Compose and of shells.
+func (e *expansion) substitute(n *yaml.Node, path []string, text string) (out string, err error) {
 	var failed error
 	lookup := func(name string) (string, bool) {
 		value, ok := e.vars.lookup(name)
-		if name == projectVariable {
-			e.noted[n] = "$" + name + " is no longer set to the word " + projectName + ": write that word in its place"
-		}
-		if e.vars.onlyInFile(name) {
-			e.fromFile[name] = true
-		}
-		if !ok && e.vars.broken != nil && strings.Contains(e.vars.text, name) {
-			failed = cmp.Or(failed, fmt.Errorf("$%s can't be read: %w", name, e.vars.broken))
-		}
-		if failed = cmp.Or(failed, e.budget.spend(len(value), 0)); failed != nil {
+		failed = cmp.Or(failed, e.vars.unreadable(name), e.budget.spend(len(value), 0))
+		if failed != nil {
 			return "", true
 		}
+		e.used[name] = value
 		return value, ok
 	}
-	unescaped := strings.ReplaceAll(text, "$$", " ")
-	if e.docker {
-		out, err = dockertemplate.Substitute(text, lookup)
-		for _, s := range surprises {
-			if s.form.MatchString(unescaped) {
-				e.warn(n, "%s", s.text)
-			}
-		}
-		if strings.Contains(dockerRE.ReplaceAllString(unescaped, ""), "$") {
-			e.warn(n, "a $ that begins no variable is dropped, as in 'docker stack': write $$ for a dollar sign")
-		}
-	} else if err = e.budget.scan(text); err == nil {
+	if err = e.budget.scan(text); err == nil {
 		out, err = composetemplate.SubstituteWithOptions(text, lookup, composetemplate.WithoutLogging)
 	}
-	if errors.As(err, new(*composetemplate.InvalidTemplateError)) {
-		err = fmt.Errorf("%.80q has an invalid variable: write ${NAME}, or $$ for a dollar sign", text)
+	if errors.As(err, new(*composetemplate.InvalidTemplateError)) { // its text has the value
+		err = errors.New("the value has an invalid variable: write ${NAME}, or $$ for a dollar sign")
 	}
 	if err = cmp.Or(failed, err); err != nil {
 		return "", err
 	}
-	for _, m := range plainRE.FindAllStringSubmatch(unescaped, -1) {
-		if _, ok := e.vars.lookup(m[1] + m[2]); !ok {
-			e.unset[m[1]+m[2]] = true
+	e.noteGaps(e.at(n), path, text, out)
+	if _, isVariable := entryOf(path, out); isVariable && !e.compose {
+		if other, err := dockertemplate.Substitute(text, lookup); err == nil {
+			e.noteOther(e.at(n), path, out, other)
 		}
 	}
-	return out, nil
+	return out, failed
 }

@@ -46,7 +46,7 @@ func (r *reader) longForms(l *layer, dir string) error {
 	}
 	for _, section := range sections[1:] {
 		for name, o := range objects(l.model, section) {
-			if err := r.longObject(l, name, o, dir); err != nil {
+			if err := r.longObject(o, dir); err != nil {
 				return fmt.Errorf("%s: %w", l.place(section, name, "external"), err)
 			}
 		}
@@ -105,6 +105,9 @@ func (r *reader) longMount(item any, dir string) ([]any, error) {
 		if err != nil {
 			return nil, fmt.Errorf("volume: %w: write it like data:/data or ./site:/site:ro", err)
 		}
+		if err := checkMountOptions(text, v.Target); err != nil {
+			return nil, err
+		}
 		if item, err = plain(v); err != nil {
 			return nil, err
 		}
@@ -113,6 +116,9 @@ func (r *reader) longMount(item any, dir string) ([]any, error) {
 		}
 	}
 	source := textAt(item, "source")
+	if textAt(item, "type") == "bind" && r.abs(dir, source) == filepath.Join(dir, source) {
+		r.relative[filepath.Join(dir, source)] = true
+	}
 	switch {
 	case textAt(item, "type") != "bind":
 	case source == "":
@@ -121,6 +127,26 @@ func (r *reader) longMount(item any, dir string) ([]any, error) {
 		mapAt(item)["source"] = r.abs(dir, source)
 	}
 	return []any{item}, nil
+}
+
+// mountOptions are the options of a mount's short form that have an effect, or that need none on these nodes.
+var mountOptions = []string{
+	"", "ro", "rw", "nocopy", "z", "Z", "cached", "consistent", "delegated",
+	"private", "rprivate", "shared", "rshared", "slave", "rslave",
+}
+
+// checkMountOptions fails for an option that Docker's loader would drop, like readonly or noexec.
+func checkMountOptions(text, target string) error {
+	at := strings.LastIndex(text, ":")
+	if at < 0 || !strings.HasSuffix(text[:at], ":"+target) {
+		return nil
+	}
+	for option := range strings.SplitSeq(text[at+1:], ",") {
+		if !slices.Contains(mountOptions, option) {
+			return fmt.Errorf("the mount at %s has the unknown option %q: write ro, rw or nocopy, or remove it", target, option)
+		}
+	}
+	return nil
 }
 
 // longEnvFile returns an item of env_file as a mapping.
@@ -134,7 +160,7 @@ func (r *reader) longEnvFile(item any, dir string) []any {
 }
 
 // longObject rewrites a network, volume, secret or config.
-func (r *reader) longObject(l *layer, name string, o map[string]any, dir string) error {
+func (r *reader) longObject(o map[string]any, dir string) error {
 	if old := mapAt(o, "external"); old != nil {
 		o["external"] = true
 		if name := textAt(old, "name"); name != "" {
@@ -152,17 +178,13 @@ func (r *reader) longObject(l *layer, name string, o map[string]any, dir string)
 	}
 	opts := mapAt(o, "driver_opts")
 	if device := textAt(opts, "device"); o["driver"] == "local" && opts["o"] == "bind" && device != "" {
-		if opts["device"] = r.abs(dir, device); l.docker && opts["device"] != device {
-			r.warn("%s: device %s is read as %s, though 'docker stack' sends it unchanged: write an absolute path",
-				l.place("volumes", name, "driver_opts", "device"), device, opts["device"])
-		}
+		opts["device"] = r.abs(dir, device)
 	}
 	return nil
 }
 
-// hosts returns the extra_hosts of a service as a list of NAME:ADDRESS. It drops other entries with a warning,
-// because a swarm runs the service without them.
-func (r *reader) hosts(l *layer, name string, v any) (out []any) {
+// hosts returns the extra_hosts of a service as a list of NAME:ADDRESS. Without its entry, a name would lead elsewhere.
+func (r *reader) hosts(name string, v any) (out []any, _ error) {
 	var all []string
 	if m := mapAt(v); m != nil {
 		for _, host := range slices.Sorted(maps.Keys(m)) {
@@ -177,25 +199,28 @@ func (r *reader) hosts(l *layer, name string, v any) (out []any) {
 		}
 	}
 	for _, entry := range all {
-		if host, addr, _ := strings.Cut(entry, ":"); host == "" || addr == "" {
-			r.warn("%s: service %s: extra_hosts %q is ignored: write NAME:ADDRESS",
-				l.place("services", name, "extra_hosts", entry), name, entry)
-			continue
+		host, addr, _ := strings.Cut(entry, ":")
+		_, err := netip.ParseAddr(strings.Trim(addr, "[]"))
+		if host == "" || err != nil && addr != "host-gateway" {
+			return nil, fmt.Errorf("%s: service %s: extra_hosts %q has no name or no IP address: write NAME:ADDRESS",
+				r.sources.Place("services", name, "extra_hosts", host), name, entry)
 		}
 		out = append(out, entry)
 	}
-	return out
+	return out, nil
 }
 
-// nameServers returns the addresses in a service's dns. It drops other entries, as Docker does, with a warning.
-func (r *reader) nameServers(l *layer, name string, v any) (out []any) {
+// nameServers returns the addresses in a service's dns. As in Compose, an empty entry names no server.
+func (r *reader) nameServers(name string, v any) (out []any, _ error) {
 	for _, item := range listOf(v) {
-		if _, err := netip.ParseAddr(textAt(item)); err != nil {
-			r.warn("%s: service %s: dns %q is ignored: write an IP address",
-				l.place("services", name, "dns", textAt(item)), name, item)
+		if item == "" {
 			continue
+		}
+		if _, err := netip.ParseAddr(textAt(item)); err != nil {
+			return nil, fmt.Errorf("%s: service %s: dns %q is no IP address, so queries would go to the node's resolvers: "+
+				"write the server's address", r.sources.Place("services", name, "dns", textAt(item)), name, item)
 		}
 		out = append(out, item)
 	}
-	return out
+	return out, nil
 }

@@ -153,6 +153,7 @@ func (r *reader) extend(l *layer, name, dir string, via []string) error {
 	if err := r.extend(from, other, dir, append(via, self)); err != nil {
 		return err
 	}
+	r.inheritGaps(l, name, from, other)
 	base := Get(from.model, "services", other)
 	if err := r.budget.spendOn(base); err != nil {
 		return fmt.Errorf("%s: %w", place, err)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,7 +13,7 @@ import (
 	dockertypes "github.com/docker/cli/cli/compose/types"
 )
 
-// dockerKeys are the keys of a service that have an effect in 'docker stack'. Docker's loader reads and merges them.
+// dockerKeys are the keys of a service that have an effect in 'docker stack'. Docker's loader reads them.
 var dockerKeys = []string{
 	"cap_add", "cap_drop", "command", "configs", "deploy", "dns", "dns_search", "entrypoint", "environment",
 	"extra_hosts", "healthcheck", "hostname", "image", "init", "isolation", "labels", "logging", "networks", "ports",
@@ -36,7 +35,9 @@ func (r *reader) merge(layers []*layer) (map[string]any, error) {
 	}
 	for i, l := range layers {
 		for _, earlier := range layers[:i] {
-			l.clear(earlier.model)
+			if err := r.supersede(l, earlier.model); err != nil {
+				return nil, err
+			}
 		}
 	}
 	out := map[string]any{}
@@ -46,8 +47,7 @@ func (r *reader) merge(layers []*layer) (map[string]any, error) {
 			if !slices.Contains(sections, key) {
 				out[key] = v
 			} else if key != "services" && len(mapAt(v)) > 0 {
-				r.warnOfReplacing(l, key, mapAt(out, key))
-				maps.Copy(madeAt(out, key), mapAt(v)) // as in Docker, a later definition replaces the whole object
+				overlay(madeAt(out, key), mapAt(v))
 			}
 		}
 		for name := range objects(l.model, "services") {
@@ -67,18 +67,14 @@ func (r *reader) merge(layers []*layer) (map[string]any, error) {
 	return out, nil
 }
 
-// weighty are the keys of top-level objects that select other data, or open a network, when they are lost.
-var weighty = [][]string{{"name"}, {"external"}, {"internal"}, {"driver_opts", "policy"}, {"driver_opts", "encrypted"}}
-
-// warnOfReplacing warns where a layer's definition in a section replaces an earlier one that has a weighty key.
-func (r *reader) warnOfReplacing(l *layer, section string, earlier map[string]any) {
-	later := mapAt(l.model, section)
-	for _, name := range slices.Sorted(maps.Keys(later)) {
-		for _, path := range weighty {
-			if was := Get(earlier[name], path...); was != nil && was != false && Get(later[name], path...) == nil {
-				r.warn("%s: %s.%s replaces the earlier definition as a whole, as in 'docker stack': repeat %s here to keep it",
-					l.place(section, name), section, name, strings.Join(path, "."))
-			}
+// overlay adds the keys of a later definition to an earlier one. Only mappings keep what the later one leaves out.
+func overlay(earlier, later map[string]any) {
+	for key, v := range later {
+		switch {
+		case mapAt(earlier, key) != nil && mapAt(v) != nil:
+			overlay(mapAt(earlier, key), mapAt(v))
+		case v != nil || earlier[key] == nil:
+			earlier[key] = v
 		}
 	}
 }
@@ -91,64 +87,68 @@ func (r *reader) mergeService(name string, layers []*layer) (map[string]any, err
 		s := mapAt(l.model, "services", name)
 		parts, profiles = append(parts, s), append(profiles, listOf(s["profiles"])...)
 	}
-	// Docker's loader can't read a port or a number that is still a variable.
-	forDocker := func(key string) bool {
-		return slices.Contains(dockerKeys, key) &&
-			(!r.raw || !slices.ContainsFunc(parts, func(s map[string]any) bool { return hasVariable(s[key]) }))
-	}
-	extras := map[string]any{}
-	var files []map[string]any
+	merged := map[string]any{}
 	for i, s := range parts {
 		if !r.raw && r.enabled(profiles) {
 			if err := r.readFiles(layers[i], name, s); err != nil {
 				return nil, err
 			}
 		}
-		file := map[string]any{}
 		for key, v := range s {
-			switch {
-			case v == nil:
-			case !forDocker(key):
-				mergeExtra(extras, v, key)
-			case key == "extra_hosts":
-				file[key] = r.hosts(layers[i], name, v)
-			case key == "dns":
-				file[key] = r.nameServers(layers[i], name, v)
-			default:
-				file[key] = v
+			if v != nil {
+				mergeKey(merged, v, key)
 			}
 		}
-		paths := slices.Clone(deployExtras)
-		for network := range mapAt(file, "networks") { // it drops their mac_address, too
-			paths = append(paths, []string{"networks", network, "mac_address"})
-		}
-		for _, path := range paths {
-			if v := Get(file, path...); v != nil {
-				mergeExtra(extras, v, path...)
-			}
-		}
-		files = append(files, file)
 	}
-	out, err := r.byDocker(name, files)
-	if err != nil {
-		return nil, r.blame(name, layers, files, err)
-	}
-	restoreItems(out, files)
-	r.settleCommands(name, files, out)
-	if r.compose != nil {
-		keepCreatedSources(files[0], out)
-	}
-	r.warnOfMerge(name, layers, files, out)
 	if len(parts) > 1 {
-		extras = mapAt(unique(map[string]any{"services": map[string]any{name: extras}}), "services", name)
-		if on := mapAt(extras, "depends_on"); on != nil && !slices.ContainsFunc(parts, hasConditions) {
-			extras["depends_on"] = anyList(slices.Sorted(maps.Keys(on)))
+		merged = mapAt(unique(map[string]any{"services": map[string]any{name: merged}}), "services", name)
+		if on := mapAt(merged, "depends_on"); on != nil && !slices.ContainsFunc(parts, hasConditions) {
+			merged["depends_on"] = anyList(slices.Sorted(maps.Keys(on)))
+		}
+		if merged["environment"] != nil { // a merge turns mappings into lists
+			merged["environment"] = pairs(merged["environment"])
 		}
 	}
-	for key, v := range extras {
-		mergeExtra(out, v, key)
+	return r.normalService(name, merged)
+}
+
+// normalService returns a service in the forms that Docker's loader gives it, with the keys that this loader drops.
+func (r *reader) normalService(name string, s map[string]any) (out map[string]any, err error) {
+	known, extras := map[string]any{}, map[string]any{}
+	for _, key := range slices.Sorted(maps.Keys(s)) {
+		switch v := s[key]; {
+		case !slices.Contains(dockerKeys, key), r.raw && hasVariable(v): // Docker's loader can't read a variable as a number
+			extras[key] = v
+		case key == "extra_hosts":
+			known[key], err = r.hosts(name, v)
+		case key == "dns":
+			known[key], err = r.nameServers(name, v)
+		default:
+			known[key] = v
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
-	return out, nil
+	paths := slices.Clone(deployExtras)
+	for network := range mapAt(known, "networks") {
+		for _, key := range []string{"mac_address", "gw_priority", "priority"} {
+			paths = append(paths, []string{"networks", network, key})
+		}
+	}
+	for _, path := range paths {
+		if v := Get(known, path...); v != nil {
+			mergeKey(extras, v, path...)
+		}
+	}
+	if out, err = r.byDocker(name, known); err != nil {
+		return nil, r.blame(name, known, err)
+	}
+	restoreItems(out, known)
+	for key, v := range extras {
+		mergeKey(out, v, key)
+	}
+	return out, r.settleCommands(name, known, out)
 }
 
 func hasConditions(s map[string]any) bool { return mapAt(s, "depends_on") != nil }
@@ -160,8 +160,8 @@ func anyList(texts []string) (out []any) {
 	return out
 }
 
-// mergeExtra merges a value into a service, by the rules of Compose. A value of another type replaces the old one.
-func mergeExtra(s map[string]any, v any, path ...string) {
+// mergeKey merges a value into a service, by the rules of Compose. A value of another type replaces the old one.
+func mergeKey(s map[string]any, v any, path ...string) {
 	m, key := madeAt(s, path[:len(path)-1]...), path[len(path)-1]
 	old := m[key]
 	if m[key] = v; old == nil {
@@ -176,16 +176,13 @@ func mergeExtra(s map[string]any, v any, path ...string) {
 	})
 }
 
-// byDocker returns the service that Docker's loader makes of its definitions in several files.
-func (r *reader) byDocker(name string, files []map[string]any) (map[string]any, error) {
+// byDocker returns the service that Docker's loader makes of a definition.
+func (r *reader) byDocker(name string, written map[string]any) (map[string]any, error) {
 	details := dockertypes.ConfigDetails{WorkingDir: r.dir}
 	if home, ok := r.vars.shell["HOME"]; ok && !r.raw {
 		details.Environment = map[string]string{"HOME": home} // for ~ in binds
 	}
-	for _, s := range files {
-		details.ConfigFiles = append(details.ConfigFiles,
-			dockertypes.ConfigFile{Config: map[string]any{"services": map[string]any{name: s}}})
-	}
+	details.ConfigFiles = []dockertypes.ConfigFile{{Config: map[string]any{"services": map[string]any{name: written}}}}
 	var config *dockertypes.Config
 	err := guarded(func() (err error) {
 		config, err = dockerloader.Load(details, func(o *dockerloader.Options) {
@@ -217,29 +214,27 @@ func (r *reader) byDocker(name string, files []map[string]any) (map[string]any, 
 var quotedRE = regexp.MustCompile(`^'([^']*)' ?`)
 
 // blame adds file, line and key to an error of Docker's loader, by loading each key of a service alone.
-func (r *reader) blame(name string, layers []*layer, files []map[string]any, err error) error {
-	for i, s := range files {
-		for _, key := range slices.Sorted(maps.Keys(s)) {
-			_, err := r.byDocker(name, []map[string]any{{key: s[key]}})
-			if err == nil {
-				continue
-			}
-			text, _, _ := strings.Cut(strings.TrimSpace(strings.TrimPrefix(err.Error(), decodeFailed)), "\n")
-			path := []string{key}
-			if m := quotedRE.FindStringSubmatch(text); m != nil {
-				path, text = keysOf(strings.ToLower(m[1])), text[len(m[0]):]
-			}
-			place := layers[i].place(append([]string{"services", name}, path...)...)
-			if n, ok := Get(s, path...).(int); ok && n < 0 {
-				return fmt.Errorf("%s: service %s: %d %s: use 0 or more", place, name, n, path[len(path)-1])
-			}
-			if strings.HasPrefix(text, "EOF found") {
-				text = "a quote is not closed, or a backslash is at the end: correct it, or write a list of words"
-			}
-			return fmt.Errorf("%s: service %s: %s: %s", place, name, strings.Join(path, "."), text)
+func (r *reader) blame(name string, s map[string]any, err error) error {
+	for _, key := range slices.Sorted(maps.Keys(s)) {
+		_, err := r.byDocker(name, map[string]any{key: s[key]})
+		if err == nil {
+			continue
 		}
+		text, _, _ := strings.Cut(strings.TrimSpace(strings.TrimPrefix(err.Error(), decodeFailed)), "\n")
+		path := []string{key}
+		if m := quotedRE.FindStringSubmatch(text); m != nil {
+			path, text = keysOf(strings.ToLower(m[1])), text[len(m[0]):]
+		}
+		place := r.sources.Place(append([]string{"services", name}, path...)...)
+		if n, ok := Get(s, path...).(int); ok && n < 0 {
+			return fmt.Errorf("%s: service %s: %d %s: use 0 or more", place, name, n, path[len(path)-1])
+		}
+		if strings.HasPrefix(text, "EOF found") {
+			text = "a quote is not closed, or a backslash is at the end: correct it, or write a list of words"
+		}
+		return fmt.Errorf("%s: service %s: %s: %s", place, name, strings.Join(path, "."), text)
 	}
-	return fmt.Errorf("%s: service %s: the files can't be merged: %w", r.sources.Place("services", name), name, err)
+	return fmt.Errorf("%s: service %s: %w", r.sources.Place("services", name), name, err)
 }
 
 // portID returns the numbers and the protocol of a port in its long form.
@@ -248,77 +243,22 @@ func portID(port any) string {
 		cmp.Or(textAt(port, "protocol"), "tcp"))
 }
 
-// restoreItems adds to the ports and mounts of a merged service what Docker's types have no field for.
-func restoreItems(s map[string]any, files []map[string]any) {
-	addrs, modes := map[string]any{}, map[string]any{}
-	for _, file := range files {
-		for _, p := range listOf(file["ports"]) {
-			addrs[portID(p)] = Get(p, "host_ip")
-		}
-		for _, m := range listOf(file["volumes"]) {
-			modes[textAt(m, "target")] = Get(m, "tmpfs", "mode")
-		}
-	}
-	for _, p := range listOf(s["ports"]) {
-		if addr := addrs[portID(p)]; addr != nil {
-			mapAt(p)["host_ip"] = addr
-		}
-	}
-	for _, m := range listOf(s["volumes"]) {
-		if mode := modes[textAt(m, "target")]; mode != nil {
-			madeAt(mapAt(m), "tmpfs")["mode"] = mode
-		}
-	}
+// itemExtras are the keys in the items of a service's lists that Docker's types have no field for.
+var itemExtras = map[string][][]string{
+	"ports":   {{"host_ip"}},
+	"volumes": {{"tmpfs", "mode"}, {"bind", "create_host_path"}, {"bind", "recursive"}},
 }
 
-// warnOfMerge warns where Docker's rules of merging drop something that a file says.
-func (r *reader) warnOfMerge(name string, layers []*layer, files []map[string]any, out map[string]any) {
-	if len(files) < 2 {
-		return
-	}
-	warn := func(l *layer, path []string, what string) {
-		r.warn("%s: service %s: %s, as in 'docker stack': write '%s: %s' in the last file to replace the earlier value",
-			l.place(append([]string{"services", name}, path...)...), name, what, path[len(path)-1], tagOverride)
-	}
-	// A later file replaces the target of a published port on purpose.
-	slot := func(port any) string {
-		if Get(port, "published") == nil {
-			return portID(port)
-		}
-		return fmt.Sprint(Get(port, "published"), cmp.Or(textAt(port, "protocol"), "tcp"))
-	}
-	kept, tests := map[string]bool{}, 0
-	for _, p := range listOf(out["ports"]) {
-		kept[slot(p)] = true
-	}
-	for i, file := range files {
-		ports := listOf(file["ports"])
-		if j := slices.IndexFunc(ports, func(p any) bool { return !kept[slot(p)] }); j >= 0 {
-			warn(layers[i], []string{"ports"}, "port "+strings.TrimPrefix(portID(ports[j]), "0:")+
-				" is dropped, because merged files keep one port for each published number")
-		}
-		if len(listOf(Get(file, "healthcheck", "test"))) > 0 {
-			if tests++; tests > 1 {
-				warn(layers[i], []string{"healthcheck", "test"}, "the test is appended to that of the earlier file")
+// restoreItems gives the ports and mounts of a service their itemExtras back. Docker's loader keeps their order.
+func restoreItems(s, written map[string]any) {
+	for key, paths := range itemExtras {
+		items, from := listOf(s[key]), listOf(written[key])
+		for i := range min(len(items), len(from)) {
+			for _, path := range paths {
+				if v := Get(from[i], path...); v != nil {
+					madeAt(mapAt(items[i]), path[:len(path)-1]...)[path[len(path)-1]] = v
+				}
 			}
 		}
 	}
-	last := len(files) - 1
-	for _, path := range lostValues(files[last], out, nil) {
-		warn(layers[last], path, "an empty value, false or 0 doesn't override "+strings.Join(path, "."))
-	}
-}
-
-// lostValues returns the paths at which an override has an empty value, and the merged service has another one.
-func lostValues(over, merged map[string]any, path []string) (out [][]string) {
-	empty := func(v any) bool { return v == nil || len(listOf(v)) == 0 || reflect.ValueOf(v).IsZero() }
-	for _, key := range slices.Sorted(maps.Keys(over)) {
-		v, below := over[key], append(slices.Clip(path), key)
-		if m := mapAt(v); m != nil {
-			out = append(out, lostValues(m, mapAt(merged, key), below)...)
-		} else if v != nil && empty(v) && !empty(merged[key]) && fmt.Sprint(v) != fmt.Sprint(merged[key]) {
-			out = append(out, below)
-		}
-	}
-	return out
 }

@@ -1,23 +1,27 @@
 // Package reader turns stack files into one model.
 //
-// The reference is the loader of 'docker stack'. It reads and merges all keys that have an effect there, for every
-// file. This package adds what that loader lacks: limits, lines in errors, .env, and the keys and forms of the
-// Compose specification, such as include, extends and profiles.
+// The reference is the loader of 'docker stack'. It reads all keys that have an effect there, for every file. This
+// package adds what that loader lacks: limits, lines in errors, .env, and the keys and forms of the Compose
+// specification, such as include, extends and profiles. Variables and merges follow Compose, because Docker's loader
+// drops parts of some lines.
 //
 // Each document of a file becomes a layer (expand.go), gets its long forms (forms.go), and takes in the files that
 // it names (include.go). The layers are merged (merge.go), and the result is bound to types (bind.go).
-// former.go reads the same files as the first released versions did.
 package reader
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 	"slices"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/shoalnet/shoal/internal/base/conceal"
 )
 
 // Options say what to read.
@@ -29,19 +33,23 @@ type Options struct {
 	Only  func(path []string) bool // selects the keys; nil: all
 	// Compose, unless it is nil, applies the rules of Compose to all files. Files may then be empty.
 	Compose *Compose
+	// Rewrite changes the merged model before it is bound to types, and returns warnings. deployed reports whether
+	// the chosen profiles include a service.
+	Rewrite func(model map[string]any, sources Sources, deployed func(service map[string]any) bool) ([]string, error)
 }
 
 // Stack is what stack files say together.
 type Stack struct {
 	Model    map[string]any // in long forms, with absolute paths
 	Project  *types.Project // the model in types; nil if it was read raw
-	Docker   bool           // 'docker stack' accepts the form of all files
 	Sources  Sources
 	Notes    []Note
 	Warnings []string
 
-	dir  string // see reader
-	vars *variables
+	Gaps      []Gap
+	Ambiguous map[string]Ambiguity // by NAME=VALUE
+	Relative  map[string]bool      // the sources of bind mounts that are written as relative paths
+	Hider     conceal.Hider        // for the variables that the files use
 }
 
 // reader has the state of one call of Read.
@@ -59,7 +67,10 @@ type reader struct {
 	documents int // after the first of each file
 	bases     map[extendedKey]*layer
 	sources   Sources
-	unset     map[string]bool
+	gaps      []Gap
+	ambiguous map[string]Ambiguity
+	relative  map[string]bool
+	used      map[string]string // the values of the variables that were looked up
 	warnings  []string
 	warned    map[string]bool
 }
@@ -69,8 +80,23 @@ func Read(ctx context.Context, o Options, keys Keys) (*Stack, error) {
 	if len(o.Files) == 0 && o.Compose == nil {
 		return nil, errors.New("no stack file: name one with -c, or - for standard input")
 	}
-	r := &reader{ctx: ctx, raw: o.Raw, selects: o.Only, keys: keys, bases: map[extendedKey]*layer{}, unset: map[string]bool{},
-		warned: map[string]bool{}, compose: o.Compose}
+	r := &reader{ctx: ctx, raw: o.Raw, selects: o.Only, keys: keys, bases: map[extendedKey]*layer{}, compose: o.Compose,
+		warned: map[string]bool{}, ambiguous: map[string]Ambiguity{}, relative: map[string]bool{}, used: map[string]string{}}
+	out, err := r.read(o)
+	// A value that a file spells out is no secret, and may be a name as well, like postgres.
+	maps.DeleteFunc(r.used, func(name, value string) bool {
+		return !conceal.IsSecret(name) || slices.ContainsFunc(r.sources, func(s *source) bool { return bytes.Contains(s.text, []byte(value)) })
+	})
+	hider := conceal.NewHider(r.used)
+	if err != nil {
+		return nil, hider.Error(err)
+	}
+	out.Hider = hider
+	return out, nil
+}
+
+func (r *reader) read(o Options) (*Stack, error) {
+	keys := r.keys
 	layers, err := r.loadNamed(o)
 	// A key of an old format fails validation too, but its refusal says what to use instead.
 	if refusal := r.sources.refusal(keys.Refused); refusal != nil {
@@ -79,30 +105,34 @@ func Read(ctx context.Context, o Options, keys Keys) (*Stack, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &Stack{Sources: r.sources, Notes: r.sources.notes(keys), dir: r.dir, vars: r.vars,
-		Docker: !slices.ContainsFunc(layers, func(l *layer) bool { return !l.docker })}
+	out := &Stack{Sources: r.sources, Notes: r.sources.notes(keys), Ambiguous: r.ambiguous, Relative: r.relative}
 	if out.Model, err = r.merge(layers); err != nil {
 		return nil, err
 	}
-	if err := r.rewrite(out.Model); err != nil {
+	if o.Raw {
+		out.Warnings = r.warnings
+		return out, nil
+	}
+	warnings, err := o.Rewrite(out.Model, r.sources, func(s map[string]any) bool { return r.enabled(listOf(s["profiles"])) })
+	if err != nil {
 		return nil, err
 	}
-	if len(r.unset) > 0 {
-		r.warn("not set, so empty: %s", names(r.unset))
+	if unset := unsetNames(r.gaps); len(unset) > 0 {
+		r.warn("not set, so empty: %s", names(unset))
 	}
-	if !o.Raw {
-		if out.Project, err = r.bind(out.Model, out.Docker); err != nil {
-			return nil, err
-		}
+	out.Project, err = r.bind(out.Model)
+	if err != nil {
+		return nil, err
 	}
-	out.Warnings = r.warnings
+	out.Warnings, out.Gaps = append(r.warnings, warnings...), r.gaps
 	return out, nil
 }
 
 // loadNamed returns the layers of the files that the user names.
 func (r *reader) loadNamed(o Options) (layers []*layer, err error) {
-	if len(o.Files) == 0 {
-		o.Files, err = r.projectFiles(o.Env)
+	vars := &variables{shell: o.Env}
+	if r.compose != nil {
+		vars, o.Files, err = r.findProject(vars, o.Files)
 		if err != nil {
 			return nil, err
 		}
@@ -117,7 +147,8 @@ func (r *reader) loadNamed(o Options) (layers []*layer, err error) {
 		r.sources, paths = append(r.sources, s), append(paths, path)
 	}
 	r.dir = filepath.Dir(paths[0])
-	if r.vars, err = r.withDotEnv(&variables{shell: o.Env}, r.dir); err != nil {
+	r.vars, err = r.withProjectEnv(vars, r.dir)
+	if err != nil {
 		return nil, err
 	}
 	if r.compose != nil {

@@ -110,7 +110,11 @@ func typed(v any, path []string, docker, substituted bool) (any, error) {
 	case k == asSize:
 		v, err = units.RAMInBytes(text)
 		want = "a size like 64m"
-	case k == asMode && !docker: // Docker reads a variable's 0440 as a decimal number
+	case k == asMode && docker && !strings.HasPrefix(text, "0"): // Docker's tools print a mode as a decimal number
+		var mode int
+		mode, err = strconv.Atoi(text)
+		v = meantMode(mode)
+	case k == asMode:
 		v, err = strconv.ParseInt(strings.TrimPrefix(text, "0o"), 8, 32)
 		want = "an octal number like 0440"
 	default:

@@ -21,9 +21,7 @@ type source struct {
 	name string       // as the user wrote it
 	text []byte       // UTF-8
 	docs []*yaml.Node // the mapping of each document that isn't empty
-	// unread has the documents after the first, if the file is read as in 'docker stack'.
-	unread []*yaml.Node
-	// rest is the error of a document after the first, which 'docker stack' doesn't read.
+	// rest is the error of a document after the first.
 	rest error
 	// named is set if the user named the file. Other files are included or extended.
 	named bool
@@ -31,8 +29,6 @@ type source struct {
 	only map[string]bool
 
 	mappings map[*yaml.Node]*mapping
-	// surprises explains the values that the first released versions read differently.
-	surprises map[*yaml.Node]string
 }
 
 // parseSource parses a file, without expanding its aliases.
@@ -42,7 +38,7 @@ func parseSource(name string, b []byte) (*source, error) {
 		return nil, err
 	}
 	text, _ = withLineFeeds(text)
-	s := &source{name: name, text: []byte(text), mappings: map[*yaml.Node]*mapping{}, surprises: map[*yaml.Node]string{}}
+	s := &source{name: name, text: []byte(text), mappings: map[*yaml.Node]*mapping{}}
 	for dec := yaml.NewDecoder(bytes.NewReader(s.text)); s.rest == nil; {
 		var doc yaml.Node
 		err := dec.Decode(&doc)

@@ -6,9 +6,11 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/template"
 
 	"github.com/shoalnet/shoal/internal/base/textfile"
 )
@@ -17,6 +19,7 @@ import (
 type variables struct {
 	shell map[string]string
 	file  map[string]string // of .env; the shell's go before them
+	gaps  map[string][]Gap  // of the values in file
 	// broken is the error of a .env that can't be parsed, and text is its content. 'docker stack' doesn't read
 	// the file, so the error counts only if the stack needs a variable from it.
 	broken error
@@ -39,6 +42,14 @@ func (v *variables) onlyInFile(name string) bool {
 	return file && !shell
 }
 
+// unreadable returns an error if a variable may be in a .env that can't be parsed.
+func (v *variables) unreadable(name string) error {
+	if _, ok := v.lookup(name); !ok && v.broken != nil && strings.Contains(v.text, name) {
+		return fmt.Errorf("$%s can't be read: %w", name, v.broken)
+	}
+	return nil
+}
+
 // withDotEnv returns v with the variables of the .env in a directory, if there is one.
 func (r *reader) withDotEnv(v *variables, dir string) (*variables, error) {
 	path := filepath.Join(dir, ".env")
@@ -46,36 +57,45 @@ func (r *reader) withDotEnv(v *variables, dir string) (*variables, error) {
 		return v, nil
 	}
 	out, err := r.withFiles(v, []string{path})
-	if err == nil || errors.As(err, new(tooMuch)) {
+	if err == nil || r.compose != nil || errors.As(err, new(tooMuch)) {
 		return out, err
 	}
+	text, unread := r.readText(path)
+	if unread != nil { // it may have any variable
+		return nil, unread
+	}
 	r.warn("%v; the stack is read without this file", err)
-	text, _ := ReadFile(path) // a file that can't be read has no names
-	return &variables{shell: v.shell, file: v.file, broken: err, text: string(text)}, nil
+	out = &variables{shell: v.shell, file: v.file, gaps: v.gaps, broken: err, text: text}
+	return out, out.unreadable(profilesVariable)
 }
 
 // withFiles returns v with the variables of files in the format of .env. Those of v win, then the later files.
 func (r *reader) withFiles(v *variables, paths []string) (*variables, error) {
-	values := map[string]string{}
+	out := &variables{shell: v.shell, file: map[string]string{}, gaps: map[string][]Gap{}}
 	for _, path := range paths {
-		if err := r.readDotEnv(path, v, values); err != nil {
+		gaps, err := r.readDotEnv(path, v, out.file)
+		if err != nil {
 			return nil, err
 		}
+		maps.Copy(out.gaps, gaps)
 	}
-	maps.Copy(values, v.file)
-	return &variables{shell: v.shell, file: values}, nil
+	for name, value := range v.file {
+		out.file[name], out.gaps[name] = value, v.gaps[name]
+	}
+	return out, nil
 }
 
-// readDotEnv adds the variables of a file in the format of .env to values.
-func (r *reader) readDotEnv(path string, v *variables, values map[string]string) error {
+// readDotEnv adds the variables of a file in the format of .env to values, and returns their gaps.
+func (r *reader) readDotEnv(path string, v *variables, values map[string]string) (map[string][]Gap, error) {
 	text, err := r.readText(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	text, _ = withLineFeeds(text)
 	over := r.budget.scan(text)
 	if over == nil {
-		err = dotenv.ParseWithFormat(strings.NewReader(text), path, values, func(name string) (string, bool) {
+		// The parser misreads a name without a value in a last line that has no end.
+		err = dotenv.ParseWithFormat(strings.NewReader(text+"\n"), path, values, func(name string) (string, bool) {
 			value, ok := v.lookup(name)
 			if !ok {
 				value, ok = values[name]
@@ -87,12 +107,26 @@ func (r *reader) readDotEnv(path string, v *variables, values map[string]string)
 		}, dotenv.DotEnv)
 	}
 	if over != nil {
-		return fmt.Errorf("%s: %w", path, over)
+		return nil, fmt.Errorf("%s: %w", path, over)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", path, errors.Unwrap(err))
+		return nil, wrongDotEnv(path, text, err)
 	}
-	return nil
+	return v.gapsOfFile(path, text, values), nil
+}
+
+// wrongDotEnv returns an error of the parser of .env without the line's text, which can be a password.
+func wrongDotEnv(path, text string, err error) error {
+	var required *template.MissingRequiredError
+	if errors.As(err, &required) {
+		return fmt.Errorf("%s: %w", path, required)
+	}
+	if m := lineRE.FindStringSubmatch(err.Error()); m != nil {
+		line, _ := strconv.Atoi(m[1])
+		return fmt.Errorf("%s:%d: the line is not NAME=VALUE, or a quote above is not closed: correct it", path,
+			min(line, 1+strings.Count(strings.TrimRight(text, "\n"), "\n")))
+	}
+	return fmt.Errorf("%s: a value has an invalid variable: write ${NAME}, or put single quotes around the value", path)
 }
 
 // readText returns the text of a file with variables or labels, and counts it.

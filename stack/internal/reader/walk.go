@@ -1,7 +1,6 @@
 package reader
 
 import (
-	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -9,12 +8,11 @@ import (
 
 // Key is a key of a mapping in a file.
 type Key struct {
-	Above  []string // the keys that lead to it; a * is an item of a list
-	Name   string
-	Place  string // FILE:LINE
-	Empty  bool   // its value is null or an empty list, and isn't tagged !reset
-	Unread bool   // its document isn't read
-	value  *yaml.Node
+	Above []string // the keys that lead to it; a * is an item of a list
+	Name  string
+	Place string // FILE:LINE
+	Empty bool   // its value is null or an empty list, and isn't tagged !reset
+	value *yaml.Node
 }
 
 // In reports whether the keys above match a pattern like services.*.deploy. The top level is "".
@@ -41,11 +39,11 @@ func below(n *yaml.Node, test func(*yaml.Node) bool) *yaml.Node {
 // Walk calls visit for each key of the files, with aliases expanded. It leaves out what is below an x- key, unless
 // that key is the name of an object. Key.Above is valid only during the call.
 func (ss Sources) Walk(visit func(Key)) {
-	var walk func(s *source, n *yaml.Node, above []string, unread bool)
-	walk = func(s *source, n *yaml.Node, above []string, unread bool) {
+	var walk func(s *source, n *yaml.Node, above []string)
+	walk = func(s *source, n *yaml.Node, above []string) {
 		if n = resolved(n); n.Kind == yaml.SequenceNode {
 			for _, item := range n.Content {
-				walk(s, item, append(above, "*"), unread)
+				walk(s, item, append(above, "*"))
 			}
 		}
 		for _, f := range s.mapping(n).fields {
@@ -54,15 +52,15 @@ func (ss Sources) Walk(visit func(Key)) {
 				continue
 			}
 			empty := v.Kind == yaml.SequenceNode && len(v.Content) == 0 || v.Kind == yaml.ScalarNode && (v.Tag == "!!null" || v.Value == "")
-			visit(Key{Above: above, Name: name, Place: s.at(f.key), Empty: empty && v.Tag != tagReset, Unread: unread, value: v})
+			visit(Key{Above: above, Name: name, Place: s.at(f.key), Empty: empty && v.Tag != tagReset, value: v})
 			if !strings.HasPrefix(name, "x-") || len(above) == 1 {
-				walk(s, v, append(above, name), unread)
+				walk(s, v, append(above, name))
 			}
 		}
 	}
 	for _, s := range ss {
-		for i, doc := range slices.Concat(s.docs, s.unread) {
-			walk(s, doc, nil, i >= len(s.docs))
+		for _, doc := range s.docs {
+			walk(s, doc, nil)
 		}
 	}
 }

@@ -33,8 +33,9 @@ var exceptions = []struct {
 	{"Task.Attach Task.AutoRemove Task.Restart Task.NetworkOf Task.Owner Networks.Iface", viaUsers,
 		"only single tasks have it"},
 	{"Task.PIDOf Task.IPCOf Ports.RangeStart Ports.RangeEnd", viaUsers, "only single tasks have it"},
-	{"Task.Container.HostNamespaces Task.Resources.MemoryLow Task.Resources.CPUShares Task.Resources.CpusetCPUs", viaUsers,
-		"as in Docker, only 'run' sets it"},
+	{"Task.Container.HostNamespaces Task.Resources.CPUShares Task.Resources.CpusetCPUs", viaUsers &^ viaStack,
+		"only 'run' and stack files set it"},
+	{"Task.Resources.MemoryLow", viaUsers, "as in Docker, only 'run' sets it"},
 	{"Docker", viaUsers, "it records what a client of Docker's API posted"},
 	{"Task.Secrets.ID Task.Configs.ID", viaFlags | viaStack, "users give the name, which is then looked up"},
 	{"ForceUpdate", viaCreate | viaStack, "it counts the forced updates"},
@@ -44,8 +45,8 @@ var exceptions = []struct {
 	// Docker has these, and its 'service' commands have no flag for them.
 	{"Platforms", viaFlags | viaStack, "Docker's client takes it from the image"},
 	{"Task.Stdin Task.Health.Exec", viaFlags, "'docker service' has no flag for it"},
-	{"Task.Resources.MemorySwap", viaFlags | viaStack, "only 'run' and Docker's API set it"},
-	{"Task.Container.Mounts.CreateSrc", viaFlags | viaStack, "only 'run --volume' and Docker's API set it"},
+	{"Task.Resources.MemorySwap", viaFlags, "only 'run', stack files and Docker's API set it"},
+	{"Task.Container.Mounts.CreateSrc", viaFlags, "only 'run --volume', stack files and Docker's API set it"},
 
 	// Docker's services lack these.
 	{"AllowFrom AllowTo Balance OnMissingVolume AutoRebalance Ports.Addr Ports.Floating Egress", viaDocker, "Swarm lacks it"},
@@ -58,10 +59,8 @@ var exceptions = []struct {
 	{"Attach ListenTimeout Ports.NAT", viaDocker | viaStack, "Swarm and Compose lack it"},
 	{"Task.Container.Privileged Task.Container.Devices Task.Container.ShmSize Task.Container.Pull", viaDocker,
 		"Docker has it only for single containers"},
-	{"Task.Links Task.Expose Networks.Addrs", viaDocker | viaStack,
-		"Docker has it only for single containers, and the key is ignored with a warning"},
-	{"Task.Container.SecurityOpt Task.Container.Mounts.Recursive", viaStack,
-		"the key is ignored with a warning, as 'docker stack' ignores it"},
+	{"Task.Expose Networks.Addrs", viaDocker | viaStack, "Docker has it only for single containers"},
+	{"Task.Links", viaDocker, "Docker has it only for single containers"},
 }
 
 // TestEveryField carries a value of each field of spec.ServiceSpec through each way. It names every way that a field

@@ -77,15 +77,14 @@ status is 0 only if all services run as the files say.`,
 			if timeout < 0 {
 				return cli.UsageError(cmd, fmt.Errorf("--timeout %s is negative: use a duration like 5m", timeout))
 			}
-			f, err := loadStack(c, cmd, stack.Options{Files: files, Lenient: true, Compose: compose, Name: args[0]})
+			if cmd.Flags().Changed("compose") {
+				s.EndCompose = !compose
+			} else { // a mistake in the files is named even without an answer, and the plan asks again
+				compose, _ = stack.IsCompose(cmd.Context(), typed.Of[public.Client](c.API()), args[0])
+			}
+			f, err := loadStack(c, cmd, stack.Options{Files: files, Compose: compose, Name: args[0]})
 			if err != nil {
 				return err
-			}
-			if f.Mistakes != nil {
-				if !stack.Tolerates(cmd.Context(), typed.Of[public.Client](c.API()), args[0]) {
-					return f.Mistakes
-				}
-				fmt.Fprintln(c.Err, "warning:", f.Mistakes)
 			}
 			o, err := f.Objects(args[0])
 			if err != nil {
@@ -116,12 +115,11 @@ status is 0 only if all services run as the files say.`,
 		return withStackWords(c, args[0], func() error { return run(cmd, args) })
 	}
 	f := cmd.Flags()
-	f.BoolVar(&compose, "compose", false, composeHelp)
+	f.BoolVar(&compose, "compose", false, composeHelp+" (default: as in the last deploy of the stack)")
 	f.StringSliceVarP(&files, "compose-file", "c", nil, "path to a stack file, or - for standard input (repeatable; later files override earlier ones)")
 	f.BoolVar(&s.Prune, "prune", false, "remove services that are no longer in the stack files")
 	f.BoolVar(&auth, "with-registry-auth", false, "send registry authentication details to the nodes")
 	f.StringVar(&s.Resolve, "resolve-image", stack.ResolveAlways, "when to ask registries for the digests of images: always, changed or never")
-	f.BoolVar(&s.NewMeaning, "new-meaning", false, "accept the changes from lines that earlier versions of Shoal read differently")
 	f.BoolVar(&dry, "dry-run", false, "show the changes without making them")
 	f.BoolVarP(&detach, "detach", "d", false, "exit after the last change instead of waiting for the services to converge (conditions in depends_on are still waited for)")
 	f.DurationVar(&timeout, "timeout", 0, "how long to wait for each service (default: until it has made no progress for 2m)")

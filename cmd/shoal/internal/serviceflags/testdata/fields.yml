@@ -2,6 +2,7 @@
 services:
   job:
     image: job
+    pid: host
     healthcheck: {disable: true}
     logging: {driver: journald, options: {tag: x, labels: a, env: A}}
     deploy: {mode: replicated-job, replicas: 3, endpoint_mode: dnsrr}
@@ -50,7 +51,7 @@ services:
     configs: [{source: site, target: /file, uid: "7", gid: "8", mode: 0400}]
     tmpfs: ["/run:noexec"]
     volumes:
-      - {type: bind, source: /from, target: /to, read_only: true, bind: {propagation: rslave}}
+      - {type: bind, source: /from, target: /to, read_only: true, bind: {propagation: rslave, create_host_path: true, recursive: disabled}}
       - {type: volume, source: data, target: /data, volume: {nocopy: true, subpath: sub}}
       - {type: tmpfs, target: /t, tmpfs: {size: 1000000, mode: 0700}}
     x-allow-from: [job]
@@ -73,6 +74,10 @@ services:
         auto-rebalance: true, egress: public, publish: ["public:8443:8443"]}
   alone:
     image: plain
+    cpuset: "0"
+    mem_limit: 7m
+    memswap_limit: 9m
+    external_links: ["db:old"]
     deploy: {x-shoal: {single-writer: true, writer-lease: 7s, stable-addresses: true}}
   outside:
     deploy: {x-shoal: {backends: ["192.0.2.7:5432"], backend-check: none, backend-constraints: [node.role==worker]}}
