@@ -70,7 +70,7 @@ type HostTable struct {
 // lets the answers of VIPs pass the reverse path filter.
 type Localnet struct{ Dev string }
 
-// Route, in TableVIPs, leads a VIP to its network's ovns, and to nowhere while that is gone.
+// Route leads a VIP, or the Link of an Exit, to its network's ovns, and to nowhere while that is gone.
 type Route struct {
 	Addr netip.Addr
 	Via  netip.Addr

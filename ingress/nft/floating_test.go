@@ -356,6 +356,7 @@ func TestEgress(t *testing.T) {
 		const partner = 9000
 		answers := []string{"partner"}
 		serve(t, l.client, partner, "partner")
+		run(t, "ip -n %s route add default via %s", l.nodes[0].ns, client)
 		l.addresses = []spec.Address{public, second}
 		l.replicas(1, 2, 3)
 		near, far, free := l.nodes[0].taskNetns(), l.nodes[1].taskNetns(), l.nodes[2].taskNetns()

@@ -37,13 +37,22 @@ func ourRoutes(brief bool) ([]nl.Route, error) {
 }
 
 // vipRoutes lists the host's routes to VIPs. A route to more than one address is another program's, whatever its protocol.
-// One in the main table is to be moved.
+// Those in the wrong one of vipTables are to be moved.
 func vipRoutes(brief bool) ([]nl.Route, error) {
 	rs, err := ourRoutes(brief)
 	return slices.DeleteFunc(rs, func(r nl.Route) bool { return !slices.Contains(vipTables, r.Table) || !r.Dst.IsSingleIP() }), err
 }
 
 var vipTables = []int{ingress.TableVIPs, unix.RT_TABLE_MAIN}
+
+// tablesOf returns the table of an address's route, and the other one of vipTables. No machine has an address that stands
+// for an egress address, and its packets have no mark.
+func tablesOf(a netip.Addr) (own, other int) {
+	if egressLinks[fam(a.Is6())].Contains(a) {
+		return unix.RT_TABLE_MAIN, ingress.TableVIPs
+	}
+	return ingress.TableVIPs, unix.RT_TABLE_MAIN
+}
 
 // missing tells whether an error says that the kernel has no IPv6 (ipv6.disable=1), so that
 // there is nothing of it.
@@ -79,7 +88,7 @@ func observeRoutes(instance string, want ingress.State, have *ingress.State) err
 			o.Via, o.Dev = r.Via, devs[r.Dev]
 		}
 		found[a] = o
-		if r.Table != ingress.TableVIPs {
+		if own, _ := tablesOf(a); r.Table != own {
 			misplaced[a] = true
 		}
 	}
@@ -93,8 +102,9 @@ func observeRoutes(instance string, want ingress.State, have *ingress.State) err
 }
 
 func putRoute(instance string, o ingress.Route) error {
+	table, other := tablesOf(o.Addr)
 	unreachable := &netlink.Route{Dst: hostNet(o.Addr), Type: unix.RTN_UNREACHABLE, Priority: ingress.MetricUnreachable,
-		Protocol: ingress.RouteProtocol, Table: ingress.TableVIPs}
+		Protocol: ingress.RouteProtocol, Table: table}
 	if err := netlink.RouteReplace(unreachable); err != nil {
 		return fmt.Errorf("add unreachable route to %s: %w", o.Addr, err)
 	}
@@ -102,7 +112,7 @@ func putRoute(instance string, o ingress.Route) error {
 	if err != nil {
 		return fmt.Errorf("route to %s: device %s: %w", o.Addr, o.Dev, err)
 	}
-	r := &netlink.Route{Dst: hostNet(o.Addr), Gw: o.Via.AsSlice(), LinkIndex: l.Attrs().Index, Protocol: ingress.RouteProtocol, Table: ingress.TableVIPs}
+	r := &netlink.Route{Dst: hostNet(o.Addr), Gw: o.Via.AsSlice(), LinkIndex: l.Attrs().Index, Protocol: ingress.RouteProtocol, Table: table}
 	err = netlink.RouteAdd(r)
 	if nl.Exists(err) {
 		rs, lerr := vipRoutes(true)
@@ -122,7 +132,7 @@ func putRoute(instance string, o ingress.Route) error {
 	if err != nil {
 		return fmt.Errorf("add route to %s via %s dev %s: %w", o.Addr, o.Via, o.Dev, err)
 	}
-	return delRouteIn(unix.RT_TABLE_MAIN, o)
+	return delRouteIn(other, o)
 }
 
 // delRoute deletes all our routes to an address.
