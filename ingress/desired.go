@@ -24,19 +24,21 @@ func Desired(v *spec.View) State {
 	}
 	s.Complete = v.Complete
 	b := &builder{v: v, self: self, State: &s, nets: map[string]*network{}, slots: map[localKey]bool{},
-		entered: make(map[any]*network),
-		taken:   map[sourcePortsKey]takenPorts{}, direct: map[tableKey]bool{},
+		entered: make(map[any]*network), entrances: v.Entrances(),
+		taken: map[sourcePortsKey]takenPorts{}, direct: map[tableKey]bool{},
 		services: v.AllServices().With(spec.Exposed), own: v.AllEndpoints().On(v.Self), routed: map[tableKey]bool{}}
 	const perPort = 4 // Port, Entry, Route and Private
 	s.Set, s.owners = objects.Sized[Object](perPort*len(b.services)), make(map[any]objects.Owner, len(b.services))
 	for _, n := range v.Networks {
-		if n.Internal || len(n.Subnets) == 0 {
-			continue // no way out
+		if len(n.Subnets) == 0 {
+			continue
 		}
 		_, out := n.Egress()
 		_, out6 := n.Egress6()
 		nn := &network{Network: n, ns: spec.OverlayNetns(v.Instance, n), dev: HostDev(n.ID), out: map[bool]netip.Addr{false: out, true: out6}}
-		b.nets[n.ID] = nn
+		if !n.Internal || b.entrances[spec.Entrance{Network: n.ID}] {
+			b.nets[n.ID] = nn
+		}
 		s.Ways = append(s.Ways, Way{ID: n.ID, Network: n.Name, Netns: nn.ns, Dev: nn.dev})
 	}
 	slices.SortFunc(s.Ways, func(a, b Way) int { return strings.Compare(a.Netns, b.Netns) })
@@ -89,8 +91,9 @@ type builder struct {
 	v    *spec.View
 	self spec.Peer
 	// services are those with ports, routes or an egress address.
-	services []*spec.Service
-	own      []*spec.Endpoint // of this node
+	services  []*spec.Service
+	own       []*spec.Endpoint // of this node
+	entrances map[spec.Entrance]bool
 	*State
 	nets    map[string]*network // by ID
 	slots   map[localKey]bool
@@ -218,14 +221,14 @@ func (b *builder) sandbox(sb spec.Sandbox, v6 bool) {
 }
 
 // defaultRoute finds where a task's default route is: on its first network that
-// has a way out, and that it hasn't yielded to another.
+// has a way out or is its entrance, and that it hasn't yielded to another.
 func (b *builder) defaultRoute(sb spec.Sandbox, v6 bool) (*network, netip.Addr, bool) {
 	kept := slices.DeleteFunc(slices.Clone(sb.Attachments), func(a spec.Attachment) bool {
 		return a.Leaving != 0 && a.Leaving <= sb.Yielded
 	})
 	for _, a := range append(kept, sb.Attachments...) {
 		n := b.nets[a.Network]
-		if n == nil {
+		if n == nil || n.Internal && !b.entrances[spec.Entrance{Network: n.ID, Task: sb.Task}] {
 			continue
 		}
 		for _, x := range a.Addrs {

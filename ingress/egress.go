@@ -135,7 +135,7 @@ func (b *builder) egress() {
 		// A task can send by each of its networks, not only by that of its default route.
 		for _, at := range sb.Attachments {
 			for _, addr := range at.Addrs {
-				if n := b.nets[at.Network]; n != nil && n.Contains(addr) {
+				if n := b.nets[at.Network]; n != nil && !n.Internal && n.Contains(addr) {
 					b.bind(sb, n, addr)
 				}
 			}

@@ -155,7 +155,7 @@ func (b *builder) witness(relays map[int]spec.Peer) (number int) {
 // floating adds what the host needs for floating addresses. Nothing of it depends on whether the node has an
 // address at the moment, so it is in place before the node takes one.
 func (b *builder) floating() {
-	if len(b.v.Addresses) == 0 || len(b.Ways) == 0 {
+	if len(b.v.Addresses) == 0 || len(b.nets) == 0 {
 		return
 	}
 	b.tasks = map[string][]string{}

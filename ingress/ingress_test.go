@@ -59,9 +59,6 @@ func TestDesired(t *testing.T) {
 			v.Sandboxes = nil
 			v.Services[0].Ports = v.Services[0].Ports[:3]
 		}, ""},
-		"internal": {func(v *spec.View) {
-			v.Networks[0].Internal = true
-		}, ""},
 		"IPv6 underlay": {func(v *spec.View) { v.Underlay.Addr = netip.MustParseAddr("2001:db8::1") },
 			"-  table shoal-ingress, this node is 192.0.2.1\n+  table shoal-ingress\n" +
 				"-  replies to node 300 via 169.254.65.44 mtu 1350\n+  replies to node 300 via 169.254.65.44 mtu 1330\n"},

@@ -417,7 +417,7 @@ type State struct {
 	// may be removed from the kernel. See spec.View.Complete.
 	Complete bool
 	// Ways (wanted only) are the places to look for what is not wanted any
-	// more: one for each network with a way out, by Netns.
+	// more: one for each network, by Netns.
 	Ways []Way
 
 	owners map[any]objects.Owner // wanted only, of ports

@@ -78,6 +78,7 @@ type network struct {
 	hostIf string
 
 	multicast bool
+	entered   bool // it is internal, and has published ports
 }
 
 // free reports whether an address can be another endpoint's.
@@ -95,15 +96,15 @@ func (n *network) gateway(v6 bool) netip.Addr {
 }
 
 // network adds what a network needs whoever is on it.
-func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network) *network {
+func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network, entered bool) *network {
 	n := &network{Network: sn, ns: spec.OverlayNetns(v.Instance, sn), mtu: sn.MTU, less: sn.Overhead(v.Underlay.Addr) - s.Overhead, here: map[netip.Addr]bool{},
-		hostIf: ifName(HostPrefix, sn.ID)}
+		hostIf: ifName(HostPrefix, sn.ID), entered: entered}
 	n.hasV6, n.multicast = n.Has6(), sn.MulticastRate() > 0
 	out := !n.Internal && len(n.Subnets) > 0
 	s.Owners[n.ns] = objects.Owner{Kind: objects.Network, ID: n.ID, Name: n.Name}
 
 	s.Add(Namespace{n.ns, n.ID})
-	filter := Filter{Netns: n.ns, Subnets: Prefixes(n.Subnets), Out: out}
+	filter := Filter{Netns: n.ns, Subnets: Prefixes(n.Subnets), Out: out, In: entered}
 	if carried := self.MTU - sn.Overhead(v.Underlay.Addr); self.MTU > 0 && sn.Driver != spec.DriverBridge && sn.DeviceMTU(carried) > carried {
 		filter.MSS6 = max(carried, spec.MinMTU) - tcp6Headers
 	}
@@ -163,7 +164,7 @@ func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network) *network 
 		s.Add(Route{Netns: n.ns, Dst: p, Metric: MetricUnreachable, Type: "unreachable"})
 	}
 
-	if out {
+	if out || entered {
 		s.Add(Forwarding{Table: HostTable(v.Instance)})
 		hostAddr, ovAddr := n.Egress()
 		s.Add(Egress{Netns: n.ns, Network: n.ID, Dev: n.hostIf, MTU: n.mtu, Less: n.less})
@@ -198,7 +199,7 @@ func (s *State) devSysctls(ns, dev string) {
 }
 
 // sandbox adds the wires of one task.
-func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec.Catalog, level int) {
+func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec.Catalog, entrances map[spec.Entrance]bool, level int) {
 	owner := objects.Owner{Kind: objects.Task, ID: b.Task, Name: b.Name}
 	s.Owners[b.Netns] = owner
 	s.Add(Sandbox{Netns: b.Netns, Task: b.Task, Foreign: b.Owns(), NoLoopback6: b.NoLoopback6})
@@ -209,7 +210,7 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 	dev := ifName(PortPrefix, b.Task)
 	s.PortOwners[dev] = owner
 	hasDefault := map[bool]bool{} // by whether it is IPv6's
-	seen := map[string]bool{}
+	seen, routes := map[string]bool{}, defaultRoutes{b, nets, entrances}
 	for i, a := range b.Attachments {
 		n := nets[a.Network]
 		addrs := slices.DeleteFunc(slices.Clone(a.Addrs), func(x netip.Addr) bool {
@@ -268,15 +269,19 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 					}
 				}
 			}
-			if b.OnLAN && !n.Internal {
+			leads := routes.mayUse(n, x.Is6())
+			if !leads && entrances[spec.Entrance{Network: n.ID, Task: b.Task}] {
+				s.addFirst(wayBack(b.Netns, eth, number, x))
+			}
+			if b.OnLAN && leads {
 				// The LAN has the default route, and may have the clients of a published port.
 				s.addFirst(wayBack(b.Netns, eth, number, x))
 				ethMetric += reserved.MetricBehindLAN
 				asked = append(asked, own.Prefix.String())
 			}
-			if !n.Internal && !hasDefault[x.Is6()] && handsOver(b, a, nets, x.Is6()) {
+			if leads && !hasDefault[x.Is6()] && routes.handsOver(a, x.Is6()) {
 				s.addFirst(wayBack(b.Netns, eth, number, x))
-			} else if !n.Internal && !hasDefault[x.Is6()] {
+			} else if leads && !hasDefault[x.Is6()] {
 				hasDefault[x.Is6()] = true
 				all := netip.IPv4Unspecified()
 				if x.Is6() {
@@ -369,7 +374,7 @@ func (s *State) path(v *spec.View, self spec.Peer) {
 
 // probes adds a network on which each node has its router's address.
 func (s *State) probes(v *spec.View, self spec.Peer, network spec.Network, owner objects.Owner) {
-	n := s.network(v, self, network)
+	n := s.network(v, self, network, false)
 	s.Owners[n.ns] = owner
 	me := spec.RouterAddr(self.Number)
 	s.Add(Addr{Netns: n.ns, Dev: "lo", Prefix: host(me)})

@@ -197,7 +197,7 @@ func (s State) Keys() []spec.EncryptionKey { return s.PublicKeys.Keys() }
 // foldingLink gives an internal network in WireGuard an egress link without addresses and routes. Only the fast path
 // uses that link, for folded packets.
 func (s *State) foldingLink(v *spec.View, n *network) {
-	if n.Internal && n.ICC() && v.InWireGuard(n.Network) {
+	if unlinked := n.Internal && !n.entered; unlinked && n.ICC() && v.InWireGuard(n.Network) {
 		s.Add(Egress{Netns: n.ns, Network: n.ID, Dev: n.hostIf, MTU: n.mtu, Less: n.less})
 		s.Add(Sysctl{"", n.hostIf, "net.ipv6.conf." + n.hostIf + ".disable_ipv6", "1"})
 	}

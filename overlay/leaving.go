@@ -51,11 +51,37 @@ func wayBack(netns, dev string, number int, a netip.Addr) WayBack {
 	return WayBack{Netns: netns, Table: reserved.TableReplies + number&0xffff, V6: a.Is6(), Addr: a, Dev: dev}
 }
 
+// defaultRoutes tells which of a task's networks can have its default routes.
+type defaultRoutes struct {
+	b         spec.Sandbox
+	nets      map[string]*network
+	entrances map[spec.Entrance]bool
+}
+
+// keeps reports whether the task stays on a network that has an IP version and matches.
+func (d defaultRoutes) keeps(v6 bool, match func(*network) bool) bool {
+	return slices.ContainsFunc(d.b.Attachments, func(a spec.Attachment) bool {
+		n := d.nets[a.Network]
+		hasVersion := slices.ContainsFunc(a.Addrs, func(x netip.Addr) bool { return x.Is6() == v6 })
+		kept := a.Leaving == 0 && n != nil
+		return kept && hasVersion && match(n)
+	})
+}
+
+// mayUse reports whether a network can have the default route. An internal one has it only for the answers of published
+// ports, and yields to one with a way out.
+func (d defaultRoutes) mayUse(n *network, v6 bool) bool {
+	if !n.Internal {
+		return true
+	}
+	return d.entrances[spec.Entrance{Network: n.ID, Task: d.b.Task}] && !d.keeps(v6, func(o *network) bool { return !o.Internal })
+}
+
 // handsOver reports whether a replica's default route of an IP version leaves an attachment early. Its published ports
 // then work on both networks, while the nodes change over.
-func handsOver(b spec.Sandbox, from spec.Attachment, nets map[string]*network, v6 bool) bool {
-	return from.Leaving != 0 && b.Service != "" && !b.Owns() && slices.ContainsFunc(b.Attachments, func(a spec.Attachment) bool {
-		n := nets[a.Network]
-		return a.Leaving == 0 && n != nil && !n.Internal && slices.ContainsFunc(a.Addrs, func(x netip.Addr) bool { return x.Is6() == v6 })
-	})
+func (d defaultRoutes) handsOver(from spec.Attachment, v6 bool) bool {
+	if from.Leaving == 0 || d.b.Service == "" || d.b.Owns() {
+		return false
+	}
+	return d.keeps(v6, func(n *network) bool { return d.mayUse(n, v6) })
 }

@@ -24,6 +24,8 @@ type Memo struct {
 	others  objects.Set[Object] // what is for nodes, on whichever network
 	last    State
 
+	entrances map[spec.Entrance]bool
+
 	listed, sorted []netip.AddrPort // View.Agents
 	unlisted       []netip.AddrPort // agents of Peers that aren't listed
 	v4             bool
@@ -58,6 +60,9 @@ func (m *Memo) Update(v *spec.View, changed spec.Change, networks map[string]boo
 		vips = revisedVIPs(now.services, m.view.services)
 	}
 	anew := whole || changed.In(spec.ChangedNetworks|spec.ChangedSandboxes) || attached(v.Sandboxes, vips)
+	entrances := v.Entrances()
+	anew = anew || !maps.Equal(entrances, m.entrances)
+	m.entrances = entrances
 	if anew {
 		m.makeLocal(v, now.services, self, s)
 	}
@@ -166,11 +171,11 @@ func (m *Memo) makeLocal(v *spec.View, services *spec.Catalog, self spec.Peer, s
 		m.remotes = map[string]*remotes{}
 	}
 	for _, n := range v.Networks {
-		m.nets[n.ID] = s.network(v, self, n)
+		m.nets[n.ID] = s.network(v, self, n, m.entrances[spec.Entrance{Network: n.ID}])
 		s.foldingLink(v, m.nets[n.ID])
 	}
 	for _, b := range v.Sandboxes {
-		s.sandbox(b, m.nets, services, v.Level)
+		s.sandbox(b, m.nets, services, m.entrances, v.Level)
 	}
 	m.local = s
 }

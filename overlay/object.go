@@ -116,6 +116,7 @@ type Filter struct {
 	Netns   string
 	Subnets string // Prefixes(…) of the network
 	Out     bool   // has a way out
+	In      bool   // has that link only for the connections of published ports
 	// Alone: tasks can't reach each other; of the subnets only these addresses,
 	// Prefixes(…) of the gateways, are for them. "": they can.
 	Alone string
@@ -494,6 +495,8 @@ func (o Filter) String() string {
 	s := fmt.Sprintf("filter for %s", o.Subnets)
 	if o.Out {
 		s += " with a way out"
+	} else if o.In {
+		s += " with a way in"
 	}
 	return s + fault(o.Fault)
 }

@@ -104,11 +104,6 @@ func TestPublishedPorts(t *testing.T) {
 	})
 	wantErr(t, err, ErrInvalid, "dnsrr")
 	in := c.net("in", func(n *spec.Network) { n.Internal = true })
-	_, err = c.try("inner", 1, func(s *spec.ServiceSpec) {
-		s.Networks = []spec.NetworkAttachment{{Network: "in"}}
-		s.Ports = []spec.Port{tcp(9, 80, spec.PortIngress)}
-	})
-	wantErr(t, err, ErrInvalid, "internal")
 	both, err := c.try("both", 1, func(s *spec.ServiceSpec) {
 		s.Networks = []spec.NetworkAttachment{{Network: "in"}, {Network: "default"}}
 		s.Ports = []spec.Port{tcp(9, 80, spec.PortIngress)}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
@@ -25,13 +26,9 @@ func (s *State) ports(old spec.Service, sp spec.ServiceSpec) (out []spec.Port, i
 		return nil, ingress, err
 	}
 	mesh := slices.ContainsFunc(sp.Ports, func(p spec.Port) bool { return p.Mode != spec.PortHost })
-	wayOut := false
-	for _, a := range sp.Networks {
-		n := s.networks[a.Network]
-		if !n.Wired() || n.Internal || n.OnLAN() {
-			continue
-		}
-		wayOut = true
+	entrances := s.entrances(sp.Networks)
+	wayOut := len(entrances) > 0
+	for _, n := range entrances {
 		if mesh && ingress == "" && n.Driver == spec.DriverOverlay {
 			ingress = n.ID
 		}
@@ -39,11 +36,16 @@ func (s *State) ports(old spec.Service, sp spec.ServiceSpec) (out []spec.Port, i
 	switch {
 	case !wayOut && len(lansAmong(s.networks, sp.Networks)) > 0:
 		return nil, "", failf(ErrInvalid, "service %s: ports can't be published on the LAN, where each replica has its own "+
-			"address: leave them out, or add an overlay network that isn't internal", sp.Name)
+			"address: leave them out, or add an overlay network", sp.Name)
 	case !wayOut:
-		return nil, "", failf(ErrInvalid, "service %s: published ports need a network that isn't internal, and this service is on internal networks, host or none only: add one with --network", sp.Name)
+		return nil, "", s.errNoEntrance("service "+sp.Name, sp.Networks)
 	case mesh && ingress == "":
 		return nil, "", failf(ErrInvalid, "service %s: ports of mode ingress and local need an overlay network that is not internal: add one with --network, or publish with mode=host", sp.Name)
+	}
+	if len(old.Ports) == 0 || !reflect.DeepEqual(old.Spec.Networks, sp.Networks) {
+		if err := s.checkEntrance("service "+sp.Name, entrances[0]); err != nil {
+			return nil, "", err
+		}
 	}
 	out = slices.Clone(sp.Ports)
 	// First those that were asked for, so that no dynamic one takes them.
@@ -176,15 +178,16 @@ func (s *State) checkTaskPorts(name string, ports []spec.Port, nets []spec.Netwo
 	if level, what := spec.PortsNeedLevel(ports); level > s.rules {
 		return failf(ErrLevel, "task %s: %s needs all managers at feature level %d", name, what, level)
 	}
-	if !slices.ContainsFunc(nets, func(a spec.NetworkAttachment) bool {
-		w := s.networks[a.Network]
-		return w.Wired() && !w.Internal && !w.OnLAN()
-	}) {
+	entrances := s.entrances(nets)
+	if len(entrances) == 0 {
 		if len(lansAmong(s.networks, nets)) > 0 {
 			return failf(ErrInvalid, "task %s: ports can't be published on the LAN, where it has its own address: "+
 				"leave them out, or add another network", name)
 		}
-		return failf(ErrInvalid, "task %s: published ports need a network that isn't internal: add one with --network", name)
+		return s.errNoEntrance("task "+name, nets)
+	}
+	if err := s.checkEntrance("task "+name, entrances[0]); err != nil {
+		return err
 	}
 	for _, p := range ports {
 		if p.Mode != spec.PortHost {

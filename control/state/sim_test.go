@@ -636,7 +636,7 @@ func checkInvariants(t tb, s *State) {
 			svcNames[v.Spec.Name] = id
 			for _, ingress := range v.Ingresses() {
 				published[ingress] = true
-				if n := s.networks[ingress]; n == nil || n.Internal || !v.On(ingress) {
+				if n := s.networks[ingress]; n == nil || !v.On(ingress) {
 					t.Fatalf("service %s: its ports lead to network %s", v.Spec.Name, ingress)
 				}
 			}

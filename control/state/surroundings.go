@@ -151,12 +151,15 @@ func (x *surroundings) nextSubnet(pools []netip.Prefix, bits int, after netip.Pr
 
 // Surroundings tells how networks and services fit the addresses of the nodes.
 type Surroundings struct {
-	x        *surroundings
-	networks map[string]*network
+	x         *surroundings
+	networks  map[string]*network
+	entrances func([]spec.NetworkAttachment) []*network
 }
 
 // Surroundings is valid until the next command.
-func (s *State) Surroundings() Surroundings { return Surroundings{s.surroundings, s.networks} }
+func (s *State) Surroundings() Surroundings {
+	return Surroundings{s.surroundings, s.networks, s.entrances}
+}
 
 // OfNetwork returns a warning for each subnet of a network that overlaps one of the nodes.
 func (q Surroundings) OfNetwork(n spec.Network) (out []string) {
@@ -190,8 +193,9 @@ func (q Surroundings) OfService(v *spec.Service) (out []string) {
 				out = append(out, fmt.Sprintf("%s has the address %s too: if both are on one LAN, choose another with --ip", owner, chosen))
 			}
 		}
-		entered = entered || w == nil || !w.Wired() || w.leadsOut() && q.x.shareVersion(w)
+		entered = entered || w == nil || !w.Wired()
 	}
+	entered = entered || slices.ContainsFunc(q.entrances(v.Spec.Networks), q.x.shareVersion)
 	if len(v.Ports) > 0 && !entered {
 		w := cmp.Or(q.networks[v.Ingress], q.networks[v.Spec.Networks[0].Network])
 		out = append(out, fmt.Sprintf("no client reaches port %d: network %s has only %s, and no node has such an address: "+

@@ -94,13 +94,14 @@ func (n *node) String() string { return fmt.Sprintf("node %d", n.number) }
 // lab is three nodes and a client on one wire. Each node may have a replica of
 // service web.
 type lab struct {
-	t       testing.TB
-	prefix  string
-	client  string // namespace
-	nodes   []*node
-	state   map[int]spec.EndpointState // of the replica on each node; absent: none
-	ports   []spec.Port
-	noPorts bool
+	t        testing.TB
+	prefix   string
+	client   string // namespace
+	nodes    []*node
+	state    map[int]spec.EndpointState // of the replica on each node; absent: none
+	ports    []spec.Port
+	noPorts  bool
+	internal bool
 	floats
 }
 
@@ -174,7 +175,7 @@ func newLab(t *testing.T, datapath string) *lab {
 }
 
 func (l *lab) network() spec.Network {
-	return spec.Network{ID: appID, Name: "app", Driver: spec.DriverOverlay, VNI: spec.MinVNI + 7,
+	return spec.Network{ID: appID, Name: "app", Driver: spec.DriverOverlay, VNI: spec.MinVNI + 7, Internal: l.internal,
 		Subnets:  []netip.Prefix{netip.MustParsePrefix("10.92.1.0/24"), netip.MustParsePrefix("fd92:1::/64")},
 		Gateways: []netip.Addr{netip.MustParseAddr("10.92.1.1"), netip.MustParseAddr("fd92:1::1")}}
 }
@@ -198,6 +199,8 @@ func (n *node) view() *spec.View {
 		Networks: []spec.NetworkAttachment{{Network: appID}}}, VIPs: []spec.VIPs{{Network: appID, Addrs: []netip.Addr{vip4, vip6}}}, Ingress: appID}
 	if !l.noPorts {
 		svc.Ports = l.ports
+	} else if l.internal {
+		svc.Ingress = ""
 	}
 	v.Services = []spec.Service{svc}
 	for _, p := range l.nodes {
@@ -209,7 +212,7 @@ func (n *node) view() *spec.View {
 		task := fmt.Sprintf("task%08d", p.number)
 		v.Endpoints = append(v.Endpoints, spec.Endpoint{Task: task, Service: webID, Network: appID, Addrs: p.taskAddrs(), State: st, Node: p.id})
 		if p == n {
-			b := spec.Sandbox{Task: task, Name: fmt.Sprintf("web.%d", p.number), Netns: p.taskNetns(),
+			b := spec.Sandbox{Task: task, Name: fmt.Sprintf("web.%d", p.number), Netns: p.taskNetns(), Service: webID,
 				Attachments: []spec.Attachment{{Network: appID, Addrs: p.taskAddrs()}}}
 			if !l.noPorts {
 				b.Ports = []spec.Port{{Published: publishedHost, Target: 80, Protocol: spec.TCP, Mode: spec.PortHost},

@@ -109,7 +109,7 @@ func routersOutside(o overlay.Filter) (rules []nft.Rule) {
 	rewrite := nft.Of(nft.LoadTransport(1, quotedDestination, 4), &expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: 1,
 		Base: expr.PayloadBaseNetworkHeader, Offset: source, Len: 4, CsumType: expr.CsumTypeInet, CsumOffset: checksum})
 	for _, p := range overlay.ParsePrefixes(o.Subnets) {
-		if o.Out && p.Addr().Is4() && nft.Rewrites() {
+		if linked(o) && p.Addr().Is4() && nft.Rewrites() {
 			rules = append(rules, r(tooBig(false), nft.IIF(overlay.OutDev), saddr(p), ctEstablished, rewrite))
 		}
 	}
@@ -154,8 +154,8 @@ var linkLocal6 = netip.MustParsePrefix("fe80::/10")
 // forward to that one nothing larger for ten minutes (net.ipv4.route.mtu_expires).
 // Errors of connections, VIPs' among them, are forwarded.
 //
-// An internal network's table uses no conntrack, so that its packets need not
-// be tracked where the VIP data path doesn't.
+// Without published ports, an internal network's table uses no conntrack, so that
+// its packets need not be tracked where the VIP data path doesn't.
 func filterRules(o overlay.Filter) nft.Ruleset {
 	task := overlay.PortPrefix + "*"
 	vx, out := overlay.VXLANDev, overlay.OutDev
@@ -163,7 +163,7 @@ func filterRules(o overlay.Filter) nft.Ruleset {
 	for _, p := range overlay.ParsePrefixes(o.Subnets) {
 		entry = append(entry, r(saddr(p), nft.Accept))
 	}
-	if o.Out {
+	if linked(o) {
 		entry = append(entry, r(published, nft.Accept), r(ctEstablished, nft.Accept))
 	}
 	entry = append(entry, r(nft.Because(whyForeign, nft.Drop)))
@@ -186,6 +186,9 @@ func filterRules(o overlay.Filter) nft.Ruleset {
 		for _, p := range overlay.ParsePrefixes(o.Subnets) { // only the stand-ins of backends are routed there
 			forward = append(forward, r(nft.IIF(vx), nft.OIF(out), daddr(p), nft.Accept))
 		}
+	}
+	if o.In {
+		forward = append(forward, r(published, nft.Accept), r(nft.OIF(out), nft.Because(whyForward, reject)))
 	}
 	forward = append(forward, r(nft.Because(whyForward, nft.Drop))) // as the policy, but counted
 	source := []nft.Rule{
@@ -220,7 +223,7 @@ func filterRules(o overlay.Filter) nft.Ruleset {
 		inside,
 		nft.At(reserved.Self, r(tooBig(false), nft.Because(whyTooBig, nft.Drop)), r(tooBig(true), nft.Because(whyTooBig, nft.Drop))),
 	}
-	if o.Out {
+	if linked(o) {
 		masq := []nft.Rule{r(nft.OIF(out), nft.NFProto(false), masqPorts), r(nft.OIF(out), nft.NFProto(false), nft.Masq)}
 		leak := []nft.Rule{r(nft.OIF(out), saddrIn(false, setLocals), nft.Because(whyLeak, nft.Drop))}
 		if slices.ContainsFunc(overlay.ParsePrefixes(o.Subnets), func(p netip.Prefix) bool { return p.Addr().Is6() }) {
@@ -234,6 +237,9 @@ func filterRules(o overlay.Filter) nft.Ruleset {
 	}
 	return rs
 }
+
+// linked reports whether a network exchanges packets with the host.
+func linked(o overlay.Filter) bool { return o.Out || o.In }
 
 // gatewayRules send a task's connections to a gateway on to the node, with its published ports. The ovns still answers pings.
 func gatewayRules(o overlay.Filter) (rules []nft.Rule) {

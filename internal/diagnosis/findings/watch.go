@@ -3,6 +3,7 @@ package findings
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -153,6 +154,7 @@ func (w *Watch) program(t *Task) program {
 	if svc != nil {
 		p.ports, ingress = slices.Concat(svc.Ports, routePorts(svc.Spec.Routes)), svc.Ingress
 	}
+	var first []netip.Addr
 	for _, a := range t.Attachments {
 		n := w.networks[a.Network]
 		if n == nil || a.Leaving != 0 {
@@ -161,10 +163,16 @@ func (w *Watch) program(t *Task) program {
 		if a.Network == ingress || p.entry == nil && !n.Internal {
 			p.entry = a.Addrs
 		}
+		if first == nil {
+			first = a.Addrs
+		}
 		// Nobody calls a job, or a single task on the network that it got without asking.
 		if svc == nil && n.Name != spec.DefaultNetwork || svc != nil && !svc.Spec.Job() {
 			p.named = append(p.named, a.Addrs...)
 		}
+	}
+	if p.entry == nil { // all are internal
+		p.entry = first
 	}
 	return p
 }
