@@ -243,7 +243,7 @@ func TestCausesInTurn(t *testing.T) {
 			breaks: []string{"node2 " + fmt.Sprintf(wall, "prerouting priority -300", "ip saddr 172.30.0.1 accept; add rule inet fw c tcp dport 8080 drop")}, mends: []string{"node2 " + noWall}},
 		fault{name: "a program of the host has the port", from: "node1", to: "node2:8097", service: "held", cause: `port 8097/tcp is held by \S+ \(pid`,
 			breaks: append([]string{"node1 shoal run -d --name holder --node node2 --network host -- python3 -m http.server 8097",
-				"node2 timeout 60 bash -c 'until (: </dev/tcp/127.0.0.1/8097) 2>/dev/null; do sleep 0.1; done'"}, service("held", "--network app -p 8097:80 -- WHOAMI")...),
+				"node2 timeout 60 bash -c 'until (: </dev/tcp/127.0.0.1/8097) 2>/dev/null; do sleep 0.1; done'"}, service("held", "-d --network app -p 8097:80 -- WHOAMI")...),
 			mends: append(remove("held"), "node1 shoal rm -f holder")},
 		fault{name: "nothing listens", breaks: service("mute", "--network app -p 8098:80 -- sleep 1d"), mends: remove("mute"),
 			from: "node1", to: "node2:8098", service: "mute", cause: "port 8098 leads to 80, but the program listens on no port"},

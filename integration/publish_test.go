@@ -212,11 +212,12 @@ func TestAForeignProgramKeepsItsPort(t *testing.T) {
 		return nil
 	})
 	s.ok("node1", "shoal net create app")
-	s.whoami("web", 2, "--network app -p 8120:80")
+	const refusal = "another program answers at its published port on node2: port 8120/tcp is held by whoami"
+	s.fails("node1", refusal, "shoal svc create -q --name web --replicas 2 --network app -p 8120:80 -- "+bin+"/whoami")
 	// Whoever manages the service is told, on whatever node: when it is made, and as
 	// long as it is so.
 	warning := "warning: node2: port 8120/tcp is held by whoami (pid "
-	if r := s.on("node1", "shoal", "svc", "update", "--publish-add", "8121:80", "web"); r.code != 0 || strings.Count(r.err, warning) != 1 {
+	if r := s.on("node1", "shoal", "svc", "update", "--publish-add", "8121:80", "web"); r.code != 1 || strings.Count(r.err, refusal) != 1 {
 		t.Errorf("svc update: exit status %d: %s%s", r.code, r.out, r.err)
 	}
 	if r := s.on("node3", "shoal", "svc", "ps", "web"); r.code != 0 || !strings.Contains(r.err, warning) || strings.Contains(r.out, "warning") {

@@ -132,6 +132,7 @@ type Tracker struct {
 
 	asked    asked
 	absences absences
+	held     heldPorts
 	motion   motion
 }
 
@@ -142,7 +143,16 @@ func NewTracker(s *shoalv1.Service) *Tracker {
 
 // Look returns how far a service is, given all of its tasks. It fails if an update ended
 // otherwise than asked for, if another version has taken its place, or if replicas are no longer restarted.
+// Unless the service was only scaled, it also fails if another program answers at a published port.
 func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, error) {
+	now, err := t.look(s, tasks)
+	if err != nil || t.asked.onlyReplicas {
+		return now, err
+	}
+	return t.held.judge(s.GetSpec().GetName(), now)
+}
+
+func (t *Tracker) look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, error) {
 	if t.canary != nil {
 		now, ended, err := t.canary.look(s, tasks)
 		if !ended {
