@@ -33,6 +33,8 @@ type Tuning struct {
 	// LargeAbove is the number of nodes above which each gossips only with those that it
 	// shares a network with. 0: state.LargeAbove.
 	LargeAbove int
+	// Erase is how often a manager looks whether its files have a secret that was removed. 0: 5 s.
+	Erase time.Duration
 }
 
 func (t *Tuning) defaults() {
@@ -46,6 +48,7 @@ func (t *Tuning) defaults() {
 	def(&t.DownAfter, liveness.Usual.DownAfter)
 	def(&t.DownRegardless, liveness.Usual.DownRegardless)
 	def(&t.Alive, liveness.Usual.Alive)
+	def(&t.Erase, defaultErase)
 	def(&t.FirstReports, 2500*time.Millisecond)
 	if t.LargeAbove == 0 {
 		t.LargeAbove = state.LargeAbove

@@ -29,6 +29,7 @@ type fsm struct {
 	created leader.Creations
 	logins  loginNews
 	times   leader.LogTime
+	residue residue
 
 	mu      sync.RWMutex
 	st      *state.State
@@ -158,6 +159,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if f.stuck != nil {
 		return state.Result{Err: f.stuck}
 	}
+	f.residue.note(cmd.Confidential(), l.Index)
 	r := f.st.Apply(l.Index, cmd)
 	f.created.Note(cmd, r)
 	f.times.Applied(cmd, l.AppendedAt)
@@ -210,6 +212,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return err
 	}
 	f.st, f.stuck, f.level = st, nil, nil
+	f.residue.note(st.Confidential(), st.Index())
 	f.noteRoles(true)
 	f.changed.Ring()
 	f.logins.ring()

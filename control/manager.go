@@ -69,6 +69,13 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	if m.store, err = openStore(cfg); err != nil {
 		return nil, err
 	}
+	if err := removeUnfinished(cfg.DataDir); err != nil {
+		cfg.Log.Warn("can't remove unfinished copies of the managers' log", "error", err)
+	}
+	m.store.residue = &m.fsm.residue
+	if !m.store.erasedBefore(newestSnapshot(m.store.snaps).index) {
+		m.fsm.residue.doubt()
+	}
 	logger := raftLogger(cfg.Log)
 	ready := make(chan struct{})
 	once := func(of func() uint64) func() uint64 {
@@ -83,7 +90,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	}
 	m.trans = newTransport(cfg.RaftListener.Borrow(), cfg.Peer, m.address(), logger, m.admit, once(func() uint64 { return m.raft.CurrentTerm() }),
 		once(func() uint64 { return m.raft.LastIndex() }), func() { leader.Wake(wakeVoters) }, ready)
-	m.trans.dialer.moved = cfg.Moved
+	m.trans.dialer.moved, m.trans.screen = cfg.Moved, m.screenFloor
 	m.trans.guard = newGuard(cfg, m.trans, func() *raft.Raft { return m.raft })
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(cfg.Node.ID)
@@ -97,7 +104,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		m.store.Close()
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
-	m.raft, err = raft.NewRaft(rc, m.fsm, cached, m.store, m.store.snapshots(), m.trans)
+	m.raft, err = raft.NewRaft(rc, floorFSM{m.fsm, m.store, cached}, cached, m.store, m.store.snapshots(), m.trans)
 	if err != nil {
 		m.trans.Close()
 		m.store.Close()
@@ -193,6 +200,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	var wg, timers sync.WaitGroup
 	timers.Go(func() { m.trans.timers.Run(ctx, m.raft) })
 	timers.Go(func() { m.trans.guard.Run(ctx) })
+	timers.Go(func() { m.keepErased(ctx) })
 	defer timers.Wait()
 	defer end()
 	lead := func() context.CancelFunc {

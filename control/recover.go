@@ -27,7 +27,7 @@ type Recovered struct {
 
 // Recover makes the cluster anew from what this manager has on its disk, with this
 // one as its only manager. No Manager may be open. The store of before is kept
-// aside, at LostPath. After a crash at any moment the store is the old or the new
+// aside, at LostPath, until a secret is erased. After a crash at any moment the store is the old or the new
 // one.
 //
 // Entries that this manager has and that were not known to be committed count: to
@@ -100,6 +100,25 @@ func (m *Manager) Signer() (*peer.Root, error) {
 
 // replay is readStore for a store that is open.
 func (s *store) replay(log *slog.Logger) (*state.State, uint64, error) {
+	f, term, err := s.replayed(log)
+	if err != nil {
+		return nil, 0, err
+	}
+	return f.st, term, nil
+}
+
+// hasRemovedSecrets reports whether a closed store may have confidential values that its state has dropped.
+func hasRemovedSecrets(cfg ManagerConfig) bool {
+	s, err := openStore(cfg)
+	if err != nil {
+		return true
+	}
+	defer s.Close()
+	f, _, err := s.replayed(slog.New(slog.DiscardHandler))
+	return err != nil || !s.erasedBefore(newestSnapshot(s.snaps).index) || !f.residue.compare(f.st).clean()
+}
+
+func (s *store) replayed(log *slog.Logger) (*fsm, uint64, error) {
 	snaps := s.snapshots()
 	metas, err := snaps.List()
 	if err != nil {
@@ -144,7 +163,7 @@ func (s *store) replay(log *slog.Logger) (*state.State, uint64, error) {
 	if now, err := s.GetUint64(keyTerm); err == nil {
 		term = max(term, now)
 	}
-	return f.st, term, nil
+	return f, term, nil
 }
 
 // replaceStore puts a store in the place of this node's, if it has one, that begins
@@ -161,6 +180,9 @@ func replaceStore(cfg ManagerConfig, st *state.State, term uint64) error {
 		return err
 	}
 	err = errors.Join(db.SetUint64(keyTerm, term), db.Set(keyStore, []byte(k.Store)))
+	if err == nil && !hasRemovedSecrets(cfg) { // otherwise the manager erases the old store after its start
+		err = db.SetUint64(keyErased, st.Index())
+	}
 	var snaps raft.SnapshotStore
 	if err == nil {
 		snaps, err = raft.NewFileSnapshotStoreWithLogger(tmp, snapshotsKept, raftLogger(cfg.Log))

@@ -66,7 +66,7 @@ func (c LockChange) Prepare(cfg ManagerConfig) (key []byte, err error) {
 }
 
 func (s *store) copyKeys(from *store, c LockChange) error {
-	for _, k := range [][]byte{keyTerm, keyVoteTerm, keyVoteCand, keyStore, keyWhole} {
+	for _, k := range [][]byte{keyTerm, keyVoteTerm, keyVoteCand, keyStore, keyWhole, keyFloor} {
 		v, err := from.Get(k)
 		if err == nil {
 			err = s.Set(k, v)

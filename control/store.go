@@ -58,7 +58,8 @@ const markFormat = 1
 // MarkPath is where a manager keeps the mark that it has voted.
 func MarkPath(dataDir string) string { return filepath.Join(dataDir, markFile) }
 
-// LostPath is where a store that was found damaged is put aside, for people.
+// LostPath is where a store that was found damaged is put aside, for people, until the manager next erases
+// a secret.
 func LostPath(dataDir string) string { return RaftDir(dataDir) + ".lost" }
 
 // StoreLostError says that the node was a manager and what it knew as one is gone:
@@ -127,7 +128,8 @@ func GiveUp(dataDir string) error {
 		k.GivenUp = true
 		err = k.save(dataDir)
 	}
-	return errors.Join(err, os.RemoveAll(NextPath(dataDir)), os.RemoveAll(RaftDir(dataDir)), os.RemoveAll(LockPath(dataDir)))
+	return errors.Join(err, os.RemoveAll(NextPath(dataDir)), os.RemoveAll(RaftDir(dataDir)), os.RemoveAll(LockPath(dataDir)),
+		os.RemoveAll(LostPath(dataDir)), removeUnfinished(dataDir))
 }
 
 // store is what raft keeps on disk.
@@ -140,6 +142,10 @@ type store struct {
 	closed chan struct{}
 	once   sync.Once
 	err    atomic.Pointer[error] // why the last write failed; nil: it did not
+
+	residue  *residue      // nil: no manager runs on the store
+	floor    atomic.Uint64 // see floor.go
+	dropping sync.Mutex
 }
 
 // openStore opens the store that this node voted from. With fresh, it never has:
@@ -270,6 +276,14 @@ func (s *store) check(cfg ManagerConfig, dir string, k *mark, lost func(string, 
 	// What the log does not have any more is in a snapshot, or nowhere.
 	if first > 1 && snap.index+1 < first {
 		return lost("the snapshot of what came before entry %d is gone or damaged", first)
+	}
+	if floor, err := s.GetUint64(keyFloor); err == nil && snap.index < floor {
+		return lost("the snapshot of the entries up to %d is gone or damaged", floor)
+	}
+	if cfg.Fresh && lastIndex == 0 {
+		if err := s.SetUint64(keyErased, 0); err != nil {
+			return fmt.Errorf("managers' log: %w", err)
+		}
 	}
 	if s.id == "" {
 		s.id = spec.NewID()

@@ -36,6 +36,7 @@ type transport struct {
 	dialer                 *dialLayer
 	timers                 *rafttimers.Keeper
 	guard                  *diskguard.Guard
+	screen                 func(raft.RPC) (answered bool) // sees each call before Raft, except heartbeats
 
 	consume chan raft.RPC
 	done    chan struct{}
@@ -272,6 +273,9 @@ func (in *inbound) pass() {
 			}
 			if rpc.Reader != nil {
 				rpc.Reader = &steady{rpc.Reader, in.close}
+			}
+			if in.t.screen(rpc) {
+				continue
 			}
 			select {
 			case in.t.consume <- rpc:

@@ -30,6 +30,8 @@ func (m *Manager) keepMark(last mark) mark {
 	var l raft.Log
 	if i, err := m.store.LastIndex(); err == nil && i > 0 && m.store.GetLog(i, &l) == nil {
 		k.LastTerm, k.LastIndex = l.Term, l.Index
+	} else if metas, err := m.store.snaps.List(); err == nil && len(metas) > 0 {
+		k.LastTerm, k.LastIndex = metas[0].Term, metas[0].Index
 	}
 	if k.Format = markFormat; k == last {
 		return last

@@ -534,7 +534,7 @@ func (s *State) Apply(index uint64, c Command) Result {
 	}
 	if c.Request != nil {
 		r.Note = c.Request.Note
-		s.requests.remember(c.Request.ID, index, r)
+		s.requests.remember(c.Request.ID, index, s.withoutLogins(r))
 	}
 	s.deploys.follow(c, r)
 	if r.Err == nil && c.releasesBlobs() {

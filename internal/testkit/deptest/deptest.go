@@ -74,7 +74,7 @@ var Rules = slices.Concat(byFolder(), []Rule{
 		"./internal/feature/routes/onleader/dnschallenge"}, Why: "dns hides miekg/dns"},
 	{From: "...", To: "github.com/mholt/acmez/v3/acme", Except: []string{"./internal/feature/routes/onleader/routecerts"},
 		Why: "only the leader orders certificates"},
-	{From: "...", To: "github.com/hashicorp/raft", Except: []string{"./control", "./control/internal/rafttimers", "./control/internal/diskguard"}, Why: "control hides raft"},
+	{From: "...", To: "github.com/hashicorp/raft", Except: []string{"./control", "./control/internal/rafttimers", "./control/internal/diskguard", "./control/internal/boltwipe"}, Why: "control hides raft"},
 	{From: "...", To: "crypto/tls", Except: []string{"./peer", "./ui", "./internal/feature/routes/certpem", "./internal/feature/routes/server",
 		"./internal/feature/routes/onleader/routecerts", feature + "evidence/host", // evidence: for the request of a trace
 		"./internal/testkit/chaos", "./cmd/shoal/internal/contexts"}, // contexts: for HTTPS proxies, and as Docker's client
