@@ -42,15 +42,19 @@ var (
 
 // Export writes the files below dir as a tar archive (pax, with the holes of sparse files as
 // GNU tar writes them): owners, modes, links, times, extended attributes and devices.
-// Sockets are left out, and what is removed meanwhile.
+// Sockets are left out, and what is removed meanwhile. The archive has a checksum.
 func Export(ctx context.Context, dir string, w io.Writer) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	e := exporter{ctx: ctx, root: root, w: w, tw: tar.NewWriter(w), seen: map[[2]uint64]string{}}
+	written := &summer{w: w}
+	e := exporter{ctx: ctx, root: root, w: written, tw: tar.NewWriter(written), seen: map[[2]uint64]string{}}
 	if err := e.walk("."); err != nil {
+		return err
+	}
+	if err := e.writeChecksum(written); err != nil {
 		return err
 	}
 	return e.tw.Close()
@@ -62,6 +66,7 @@ type exporter struct {
 	w    io.Writer
 	tw   *tar.Writer
 	seen map[[2]uint64]string // device and inode of files with several names
+	top  *tar.Header          // of the directory itself
 }
 
 func (e *exporter) walk(name string) error {
@@ -145,6 +150,9 @@ func (e *exporter) write(name string, fi fs.FileInfo) error {
 	defer f.Close()
 	if h.PAXRecords, err = attributes(f); err != nil {
 		return err
+	}
+	if name == "." {
+		e.top, h = h, commented(h, checksumNote)
 	}
 	if fi.IsDir() {
 		return e.tw.WriteHeader(h)

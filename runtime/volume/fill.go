@@ -222,10 +222,19 @@ func (s *Store) Replace(ctx context.Context, name string, archive io.Reader, use
 	if err := cmp.Or(s.notMoving(name), s.unused(ctx, name, l, users)); err != nil {
 		return err
 	}
-	v, _, err := s.CreateWith(Volume{Name: name})
+	lost := s.notLost(name) != nil // a removal would give its data up
+	v, made, err := s.CreateWith(Volume{Name: name})
 	if err != nil {
 		return err
 	}
+	err = s.replaceFiles(ctx, v, archive)
+	if isNew := made && !lost && v.Plugin == ""; err != nil && isNew {
+		err = errors.Join(err, s.remove(name))
+	}
+	return err
+}
+
+func (s *Store) replaceFiles(ctx context.Context, v Volume, archive io.Reader) error {
 	if err := errors.Join(s.own(v), s.mount(ctx, v)); err != nil {
 		return err
 	}

@@ -4,10 +4,12 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
@@ -43,19 +45,24 @@ func Import(ctx context.Context, dir string, r io.Reader) error {
 	count := &counter{Reader: in}
 	tr := tar.NewReader(count)
 	var dirs []*tar.Header
+	var checksum verifier
 	for {
-		before := count.n
+		before := *count
 		h, err := tr.Next()
-		if errors.Is(err, io.EOF) && count.n-before < 1024 {
+		if errors.Is(err, io.EOF) && count.n-before.n < 1024 {
 			err = io.ErrUnexpectedEOF // two empty blocks are the end
 		}
-		if errors.Is(err, io.EOF) && before == 0 {
+		if errors.Is(err, io.EOF) && before.n == 0 {
 			return fmt.Errorf("%w: it begins with zeros, as after a crash or a failed download: use another copy", ErrArchive)
 		}
 		if errors.Is(err, io.EOF) {
 			break
 		}
+		isChecksum := false
 		if err == nil {
+			isChecksum, err = checksum.check(h, before)
+		}
+		if err == nil && !isChecksum {
 			h.Name = clean(h.Name)
 			err = i.extract(h, tr)
 			if h.Typeflag == tar.TypeDir {
@@ -69,7 +76,7 @@ func Import(ctx context.Context, dir string, r io.Reader) error {
 			return err
 		}
 	}
-	if err := checkEnd(in, count.n); err != nil {
+	if err := cmp.Or(checkEnd(in, count.n), checksum.end()); err != nil {
 		return err
 	}
 	// What is made in a directory changes its times.
@@ -82,15 +89,17 @@ func Import(ctx context.Context, dir string, r io.Reader) error {
 	return nil
 }
 
-// counter counts what is read.
+// counter counts what is read, and keeps its checksum.
 type counter struct {
 	io.Reader
-	n int64
+	n   int64
+	sum uint32
 }
 
 func (c *counter) Read(b []byte) (int, error) {
 	n, err := c.Reader.Read(b)
 	c.n += int64(n)
+	c.sum = crc32.Update(c.sum, castagnoli, b[:n])
 	return n, err
 }
 

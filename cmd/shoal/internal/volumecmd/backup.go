@@ -47,7 +47,7 @@ func volumeExport(c *cli.Env) *cobra.Command {
 func volumeImport(c *cli.Env) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{Use: "import VOLUME [FILE]", Short: "Replace a volume's files with those in a tar archive", Args: cobra.RangeArgs(1, 2),
-		Long:    "Import replaces all files of a volume with those in a tar archive, which it reads from FILE\nor standard input. The archive can be compressed with gzip. The volume is created if it\ndoesn't exist. If the import fails, the volume stays unchanged. First stop all tasks that\nuse the volume.",
+		Long:    "Import replaces all files of a volume with those in a tar archive, which it reads from FILE\nor standard input. The archive can be compressed with gzip. The volume is created if it\ndoesn't exist. If the import fails, or an export's checksum is wrong, the volume stays\nunchanged. First stop all tasks that use the volume.",
 		Example: "  shoal volume import data < data.tar",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := spec.ValidateVolumeName(args[0]); err != nil {
