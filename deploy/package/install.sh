@@ -40,6 +40,7 @@ if [ "${1:-}" = --uninstall ]; then
     for program in address/*; do rm -f "$dest$prefix/share/shoal/$program"; done
     rmdir "$dest$prefix/share/shoal/address" "$dest$prefix/share/shoal" 2>/dev/null || true
     if [ -n "$systemd" ]; then systemctl daemon-reload; fi
+    if [ -n "$(ls "$dest/var/lib/shoal/volumes" 2>/dev/null)" ]; then echo "shoal: the volumes stay in /var/lib/shoal/volumes."; fi
     exit 0
 fi
 

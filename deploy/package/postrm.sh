@@ -1,6 +1,7 @@
 #!/bin/sh
 set -e
 kept=/var/lib/shoal/purge # by prerm
+volumes=/var/lib/shoal/volumes
 
 # leave takes the node out of its cluster, which ends its tasks and removes their networks.
 leave() {
@@ -39,7 +40,14 @@ if [ "$1" = purge ]; then
         deb-systemd-helper purge shoal.service >/dev/null || true
     fi
     # Not what is mounted in it: that may be a volume on a server.
-    rm -rf --one-file-system /var/lib/shoal /run/shoal || echo "shoal: what is mounted there stays." >&2
+    for path in /var/lib/shoal/* /var/lib/shoal/.[!.]* /run/shoal; do
+        [ "$path" != $volumes ] || continue
+        rm -rf --one-file-system "$path" || echo "shoal: what is mounted there stays." >&2
+    done
+    rmdir $volumes /var/lib/shoal 2>/dev/null || true
+    if [ -n "$(ls $volumes 2>/dev/null)" ]; then
+        echo "shoal: the volumes stay in $volumes. Delete that directory if you no longer need their data."
+    fi
     # The package has no file there. An administrator's, such as the password of backups, may exist nowhere else.
     if [ -d /etc/shoal ] && ! rmdir /etc/shoal 2>/dev/null; then
         echo "shoal: /etc/shoal stays, because its files are not the package's."

@@ -13,6 +13,6 @@ if [ "$1" = remove ]; then
     fi
     if ls /run/shoal/tasks/* >/dev/null 2>&1; then
         echo "shoal: this node's tasks go on without an agent: install shoal again to have one," >&2
-        echo "shoal: or 'apt purge shoal' to stop them and to remove their networks and all data." >&2
+        echo "shoal: or 'apt purge shoal' to stop them and to remove them with their networks. Volumes stay." >&2
     fi
 fi
