@@ -44,7 +44,7 @@ func testNeededImagesStay(t *testing.T, s site) {
 	has("node1", 5)
 	docker.must("stop single")
 	docker.must("image prune -af")
-	s.ok("node2", "shoal image prune -a")
+	s.ok("node2", "shoal image prune -af")
 	has("node1", 2)
 	has("node2", 2)
 	docker.must("start single")

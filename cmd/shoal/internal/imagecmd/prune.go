@@ -35,6 +35,11 @@ func imagePrune(c *cli.Env) *cobra.Command {
 				return err
 			}
 			ctx := rpc.OnNode(cmd.Context(), id)
+			if all && !force {
+				if err := askForLocal(ctx, c, want); err != nil {
+					return err
+				}
+			}
 			var resp *shoalv1.ImageRemoveResponse
 			if want.Empty() {
 				resp, err = c.Node().ImagePrune(ctx, &shoalv1.ImagePruneRequest{All: all, UnusedMs: unused.Milliseconds()})
@@ -52,11 +57,27 @@ func imagePrune(c *cli.Env) *cobra.Command {
 			return nil
 		}}
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "remove all unused images, not just untagged ones")
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "accepted for compatibility with Docker; there is no prompt")
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask before removing images that no registry has")
 	cmd.Flags().StringArrayVar(&filters, "filter", nil,
 		"only remove images that have been unused for until=DURATION, or that match "+output.PruneFilterForms+" (repeatable)")
 	c.OnNode(cmd, &node)
 	return cmd
+}
+
+// askForLocal asks before a prune of tagged images that were loaded, built or committed: they can't be pulled again.
+func askForLocal(ctx context.Context, c *cli.Env, want output.PruneFilter) error {
+	list, err := c.Node().ImageList(ctx, &shoalv1.ImageListRequest{})
+	var names []string
+	for _, i := range list.GetImages() {
+		tagged := i.GetLocal() && !strings.Contains(i.GetRef(), "@")
+		if tagged && len(i.GetInUse()) == 0 && want.Selects(i.GetLabels()) {
+			names = append(names, i.GetName())
+		}
+	}
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	return c.Consent("no registry has these images, and this removes those that no service needs", names)
 }
 
 // parsePruneFilters returns the labels and the time without use that the values of --filter ask for.
