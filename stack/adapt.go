@@ -107,6 +107,7 @@ func (o origin) nameNodes(constraints []string, warn func(string, ...any)) {
 func holdBack(s *swarm.ServiceSpec, tasks []swarm.Task, warn func(string, ...any)) bool {
 	job, restart := s.Mode.ReplicatedJob != nil || s.Mode.GlobalJob != nil, s.TaskTemplate.RestartPolicy
 	if !job && (restart == nil || cmp.Or(restart.Condition, spec.RestartAny) == spec.RestartAny) {
+		standBy(s, warn)
 		return true
 	}
 	completed, active := false, false
@@ -123,9 +124,7 @@ func holdBack(s *swarm.ServiceSpec, tasks []swarm.Task, warn func(string, ...any
 	none := uint64(0)
 	switch {
 	case active || !completed:
-		if job {
-			warn("the job runs from its start when it is imported, and isn't known to have completed on the swarm")
-		}
+		standBy(s, warn)
 		return true
 	case s.Mode.ReplicatedJob != nil:
 		s.Mode.ReplicatedJob.TotalCompletions = &none

@@ -1,7 +1,6 @@
 package stackcmd
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,11 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/api/typed"
-	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/stack"
 )
 
@@ -24,7 +21,8 @@ func importCmd(c *cli.Env) *cobra.Command {
 		Long: `Import reads the networks, configs, services and node labels of a swarm, and shows which
 of them it would create in this cluster. With --apply it creates them. Existing objects stay
 unchanged, so import can be repeated. The swarm isn't changed. Import can't copy the values of
-secrets or the data of volumes.`,
+secrets or the data of volumes. It creates jobs, and services with volumes or writable
+directories, without starting them, and prints the commands that do.`,
 		Example: "  shoal import --from unix:///var/run/docker.sock\n  shoal import --from tcp://192.0.2.1:2375 --apply",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 { // 'docker import' is of images
@@ -45,13 +43,9 @@ secrets or the data of volumes.`,
 				return err
 			}
 			plan.Warnings = append(s.Warnings, plan.Warnings...)
-			if len(s.Volumes) > 0 {
-				plan.Warnings = append(plan.Warnings, "the data of volumes have to be copied: "+strings.Join(s.Volumes, ", "))
-			}
 			for _, w := range plan.Warnings {
 				fmt.Fprintln(c.Err, "warning:", w)
 			}
-			adviseScope(cmd.Context(), c)
 			if !apply {
 				if err := showPlan(c, plan.Changes); err != nil {
 					return err
@@ -81,13 +75,4 @@ secrets or the data of volumes.`,
 	f.BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
 	c.OutputFlag(cmd, "json")
 	return cmd
-}
-
-// adviseScope names the setting that scripts from a swarm count on, unless somebody has chosen it.
-func adviseScope(ctx context.Context, c *cli.Env) {
-	now, err := c.Control().ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
-	if err == nil && now.GetContainerScope() == "" {
-		fmt.Fprintln(c.Err, "note: unlike in a swarm, 'docker rm NAME' on a manager also finds the containers of other nodes: "+
-			"keep names to their nodes with "+advice.KeepNamesToNodes.For())
-	}
 }
