@@ -27,11 +27,3 @@ func OwnTaskOf(r *shoalv1.ChangeOwnTaskRequest) string {
 	return cmp.Or(r.GetStop().GetRef(), r.GetStart().GetRef(), r.GetRename().GetRef(), r.GetUpdate().GetRef(),
 		r.GetConnect().GetTarget(), r.GetDisconnect().GetTarget(), r.GetCreate().GetName())
 }
-
-// RemoteChange converts a change; nil of the zero value.
-func RemoteChange(c spec.RemoteChange) *shoalv1.RemoteChange {
-	if c.At == 0 {
-		return nil
-	}
-	return &shoalv1.RemoteChange{Task: c.Task, Name: c.Name, Action: c.Action, Node: c.Node, From: c.From, Replica: c.Replica, AtMs: c.At}
-}

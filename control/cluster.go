@@ -8,7 +8,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	encryptionleader "github.com/shoalnet/shoal/internal/feature/encryption/onleader"
@@ -36,7 +35,7 @@ func (s *clusterCalls) ShowCluster(context.Context, *shoalv1.ShowClusterRequest)
 		if step := st.Encryption().All; step != spec.EncryptDone {
 			resp.Encrypting, resp.EncryptingWaits = step, s.steps.Cluster(st)
 		}
-		resp.ContainerScope, resp.RemoteChange = set.ContainerScope, api.RemoteChange(set.RemoteChange)
+		resp.ContainerScope = spec.ScopeNode
 		resp.Settings = &shoalv1.ClusterSettings{
 			TaskHistory: new(set.History()), SnapshotEntries: set.SnapshotEntries, TrailingEntries: set.TrailingEntries,
 			Docker: set.Docker, Version: set.Version, UpdatedMs: set.Updated,
@@ -50,11 +49,15 @@ func (s *clusterCalls) ShowCluster(context.Context, *shoalv1.ShowClusterRequest)
 // UpdateCluster replaces the settings.
 func (s *clusterCalls) UpdateCluster(ctx context.Context, req *shoalv1.UpdateClusterRequest) (*shoalv1.UpdateClusterResponse, error) {
 	in := cmp.Or(req.GetSettings(), &shoalv1.ClusterSettings{})
-	cmd := &state.UpdateCluster{Version: req.GetVersion(), ContainerScope: req.GetContainerScope(), Settings: state.Settings{
+	cmd := &state.UpdateCluster{Version: req.GetVersion(), Settings: state.Settings{
 		TaskHistory: in.TaskHistory, SnapshotEntries: in.GetSnapshotEntries(), TrailingEntries: in.GetTrailingEntries(),
 		Docker: in.GetDocker(), Updated: time.Now().UnixMilli(),
 	}}
 	cmd.PlainTCP = req.PlainTcp
+	if scope := req.GetContainerScope(); scope != "" && scope != spec.ScopeNode {
+		return nil, connect.NewError(connect.CodeInvalidArgument,
+			errors.New("a container's name always belongs to its node: use the container's full ID at another node's socket"))
+	}
 	if req.MeshIsolation != nil && !req.GetMeshIsolation() {
 		return nil, connect.NewError(connect.CodeInvalidArgument,
 			errors.New("the mesh always isolates hosts from other nodes' tasks: make the program a --backend of a service"))

@@ -59,7 +59,6 @@ func (s site) joinWorkers(engines []*dockerEngine) {
 	engines[1].must("swarm join --token %s %s", engines[0].must("swarm join-token -q worker"), s.addrOf("node2"))
 	s.Cleanup(func() { engines[1].must("swarm leave --force") })
 	s.ok("node3", "shoal join --token %s %s", s.ok("node1", "shoal token show -q worker"), s.addrOf("node1"))
-	s.ok("node1", "shoal cluster update --container-scope node")
 }
 
 // initSwarm makes the first dockerd a manager.

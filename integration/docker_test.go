@@ -162,17 +162,17 @@ func TestDockerCommand(t *testing.T) {
 
 	// Containers of their own: what one command has done is there for the next.
 	s.ok("node1", "shoal run -d --name box --network app --entrypoint /bin/sh web:1 -c 'trap \"exit 3\" TERM; while :; do busybox sleep 0.1; done'")
-	s.ok("node1", "shoal run -d -i --name cat --node node2 --entrypoint /bin/busybox web:1 head -n 1")
+	cat := s.ok("node1", "shoal run -d -i --name cat --node node2 --entrypoint /bin/busybox web:1 head -n 1")
 	// The end of its input detaches the client, perhaps before the program has answered.
-	if out, err := in(0, "typed\n", "attach", "cat"); err != nil {
+	if out, err := in(0, "typed\n", "attach", cat); err != nil {
 		t.Errorf("attach: %v: %q", err, out)
 	}
-	docker("0", "wait", "cat")
-	docker("typed", "logs", "cat")
-	if out, err := in(0, "again", "start", "-ai", "cat"); err != nil || out != "again" {
+	docker("0", "wait", cat)
+	docker("typed", "logs", cat)
+	if out, err := in(0, "again", "start", "-ai", cat); err != nil || out != "again" {
 		t.Errorf("start -ai: %v: %q", err, out)
 	}
-	docker("cat", "rm", "cat")
+	docker(cat, "rm", cat)
 	docker("box", "stop", "box")
 	docker("exited 3", "inspect", "--format", "{{.State.Status}} {{.State.ExitCode}}", "box")
 	refused("is not running", "exec", "box", "/bin/busybox", "id")

@@ -10,7 +10,7 @@ import (
 
 // In Docker, containers and bridge networks belong to one engine. This file has the values that make each node such an engine.
 
-// Where a manager's Docker socket looks for a container's name.
+// Where a manager's Docker socket looks for a container's name. ScopeCluster occurs only in stored data, without effect.
 const (
 	ScopeCluster = "cluster" // on its own node, and then on the others
 	ScopeNode    = "node"    // on its own node only

@@ -24,7 +24,7 @@ type Settings struct {
 	Docker  string `json:"docker,omitempty" level:"10"`
 	Version uint64 `json:"version,omitempty" level:"10"` // Raft index of the last change; 0: there was none
 	Updated int64  `json:"updated,omitempty" level:"10"` // Unix milliseconds
-	// ContainerScope is spec.ScopeNode, spec.ScopeCluster, or empty if nobody has chosen. RemoteChange is the last one of a
+	// Nothing reads these two. ContainerScope is spec.ScopeNode, spec.ScopeCluster or empty. RemoteChange is the last one of a
 	// single container. UpdateCluster.Settings changes neither.
 	ContainerScope string            `json:"container_scope,omitempty" level:"24"`
 	RemoteChange   spec.RemoteChange `json:"remote_change,omitzero" level:"24"`

@@ -244,23 +244,19 @@ func (s *Server) toTask(ctx context.Context, run docker.Run, h *container.HostCo
 
 // link gives a new container the variables of its links. A container of this node comes before a service of its name.
 func (s *Server) link(ctx context.Context, e engine, req *shoalv1.CreateTaskRequest) error {
-	kept, err := e.keepsToNode(ctx)
-	if err != nil {
-		return err
-	}
 	named := slices.Clone(req.GetSpec().GetLinks())
 	for i, l := range named {
 		target, alias := spec.ParseLink(l)
 		c, err := s.container(ctx, target)
 		if err == nil && c.GetNode() == e.id() {
 			req.Spec.Links[i] = c.GetId() + ":" + alias
-		} else if err != nil && kept {
+		} else if err != nil && isManager(e.info) {
 			if _, noService := s.service(ctx, target); noService != nil {
 				return status(http.StatusBadRequest, "link %s: %v", l, err)
 			}
 		}
 	}
-	err = e.Link(ctx, req.GetSpec(), req.GetName(), req.GetNetworks())
+	err := e.Link(ctx, req.GetSpec(), req.GetName(), req.GetNetworks())
 	req.Spec.Links = named // a link outlasts the removal of its target
 	return err
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Unlike Docker, a manager finds the containers of other nodes. A change of one leaves events, and the cluster's
-// container scope can keep names to their nodes.
+// Unlike Docker, a manager finds the containers of other nodes, but only by a full ID or the full name of a replica. Scripts
+// mean their own node's container by any other name. A change of another node's container leaves events.
 
 // remote asks the managers for a container that this node hasn't by exactly that name or ID.
 func (e engine) remote(ctx context.Context, ref string) (none containers.Container, _ error) {
@@ -25,12 +25,9 @@ func (e engine) remote(ctx context.Context, ref string) (none containers.Contain
 		return none, err
 	}
 	elsewhere := t.GetNode() != e.id()
-	if elsewhere && t.GetId() != ref && (t.GetService() == "" || t.GetName() != ref) {
-		if kept, err := e.keepsToNode(ctx); err != nil {
-			return none, err
-		} else if kept {
-			return none, client.ErrNotFound
-		}
+	exact := t.GetId() == ref || t.GetService() != "" && t.GetName() == ref
+	if elsewhere && !exact && !e.readOnly {
+		return none, client.ErrNotFound
 	}
 	c := containers.OfRecord(t)
 	if t.GetNode() != "" {
@@ -45,15 +42,6 @@ func (e engine) remote(ctx context.Context, ref string) (none containers.Contain
 		*target = c
 	}
 	return c, nil
-}
-
-// keepsToNode reports whether the cluster's container scope is spec.ScopeNode.
-func (e engine) keepsToNode(ctx context.Context) (bool, error) {
-	if !e.ownsNames() || !isManager(e.info) || e.readOnly {
-		return false, nil
-	}
-	resp, err := e.Control.ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
-	return err == nil && resp.GetContainerScope() == spec.ScopeNode, err
 }
 
 // targetKey is where the context of a call that changes a container has that container, if it is another node's.

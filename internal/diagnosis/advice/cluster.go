@@ -6,8 +6,6 @@ var (
 	RemoveLostNode = define("remove-lost-node", "node rm --force %s")
 	RemoveNamesake = define("remove-namesake", "node rm %s")
 	UndoPromotion  = define("undo-promotion", "node demote %s")
-
-	KeepNamesToNodes = define("keep-names-to-nodes", "cluster update --container-scope node")
 )
 
 // For users and their machines.

@@ -12,7 +12,6 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/spec"
 )
 
 // unlockKeyText precedes an unlock key.
@@ -30,7 +29,6 @@ func updateCmd(c *cli.Env) *cobra.Command {
 	var wait time.Duration
 	var history int64
 	var interval uint64
-	var scope string
 	cmd := &cobra.Command{
 		Use: "update", Short: "Change the cluster's settings", Args: cli.Exactly(0),
 		Long: `Update changes the settings that its flags name. For a change of autolock the managers
@@ -44,13 +42,10 @@ With --mesh the nodes move into the mesh one after the other, and the command wa
 last. Each first checks that it reaches all others there. Tasks continue.`,
 		Example: "  shoal cluster update --autolock\n  shoal cluster update --autolock=false\n" +
 			"  shoal cluster update --encrypt\n  shoal cluster update --mesh\n  shoal cluster update --plain-tcp\n" +
-			"  shoal cluster update --container-scope node\n  shoal cluster update --task-history-limit 2",
+			"  shoal cluster update --task-history-limit 2",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, changed := cmd.Context(), cmd.Flags().Changed
-			settings := changed("task-history-limit") || changed("snapshot-interval") || changed("plain-tcp") || changed("container-scope")
-			if err := spec.ValidateContainerScope(scope); err != nil {
-				return cli.UsageError(cmd, err)
-			}
+			settings := changed("task-history-limit") || changed("snapshot-interval") || changed("plain-tcp")
 			switch {
 			case changed("mesh") && !mesh:
 				return cli.UsageError(cmd, errMeshStays)
@@ -83,9 +78,6 @@ last. Each first checks that it reaches all others there. Tasks continue.`,
 				if changed("plain-tcp") {
 					req.PlainTcp = &plainTCP
 				}
-				if changed("container-scope") {
-					req.ContainerScope = scope
-				}
 				if _, err := c.Control().UpdateCluster(ctx, req); err != nil {
 					return err
 				}
@@ -106,8 +98,6 @@ last. Each first checks that it reaches all others there. Tasks continue.`,
 	f.BoolVar(&mesh, "mesh", false, "connect the nodes through WireGuard, so that they can be behind NATs; it can't be turned off again")
 	f.BoolVar(&encrypt, "encrypt", false, "encrypt the traffic of all overlay networks between nodes")
 	f.BoolVar(&plainTCP, "plain-tcp", false, "let busy TCP connections leave VXLAN where cards don't offload it; on in new clusters")
-	f.StringVar(&scope, "container-scope", spec.ScopeCluster,
-		"where a manager's Docker socket looks for a container's name: node, as in Docker, or cluster")
 	f.BoolVarP(&detach, "detach", "d", false, "with --encrypt: return immediately instead of waiting for the nodes")
 	f.DurationVar(&wait, "timeout", client.EncryptWait, "with --encrypt: how long to wait")
 	f.Int64Var(&history, "task-history-limit", 5, "ended tasks that are kept of each replica; negative: all")
