@@ -198,7 +198,7 @@ func (a *Agent) Run(ctx context.Context) error {
 			}
 			a.mu.RUnlock()
 			a.log.Warn("the managers removed this node from the cluster: leaving", "reason", why)
-			if err := a.leave(ctx, true); err != nil {
+			if err := a.leave(ctx, leaving{force: true, deletes: true, unasked: true}); err != nil {
 				a.log.Error("can't leave the cluster", "error", err)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 // assign takes a fresh assignment.
 func (m *member) assign(a *assignment.Assignment) {
+	keeper{m.cfg.Runtime, m.cfg.Volumes, m.tasks, m.log}.keepForgotten(m.ctx, m.assigned.Get(), a)
 	self, relisted := m.self.Get().NodeID, m.assigned.Take(a)
 	m.directory.Take(a)
 	m.mesh.Take(a)

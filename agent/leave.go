@@ -19,13 +19,25 @@ import (
 // Leave takes this node out of its cluster and removes everything Shoal made
 // on it.
 func (a *localAPI) Leave(ctx context.Context, req *shoalv1.LeaveRequest) (*shoalv1.LeaveResponse, error) {
-	if err := a.leave(ctx, req.Force); err != nil {
+	how := leaving{force: req.GetForce(), deletes: req.GetForce()}
+	if req.DeleteContainers != nil {
+		how.deletes = req.GetDeleteContainers()
+	}
+	if err := a.leave(ctx, how); err != nil {
 		return nil, err
 	}
 	return &shoalv1.LeaveResponse{}, nil
 }
 
-func (a *Agent) leave(ctx context.Context, force bool) error {
+// leaving says what a leave may do.
+type leaving struct {
+	force   bool // go without the managers, or as the last of them
+	deletes bool // remove the node's own containers
+	unasked bool // nobody has agreed to that, so their files are saved
+}
+
+func (a *Agent) leave(ctx context.Context, how leaving) error {
+	force := how.force
 	if err := a.enter(ctx); err != nil {
 		return err
 	}
@@ -34,10 +46,15 @@ func (a *Agent) leave(ctx context.Context, force bool) error {
 		return errNoCluster
 	}
 	m := a.current()
-	if m == nil {
-		if a.identity().Cluster.ID == "" && !force {
-			return a.noMember()
+	if m == nil && a.identity().Cluster.ID == "" && !force {
+		return a.noMember()
+	}
+	if !how.deletes {
+		if err := a.keeper().refuseForContainers(ctx); err != nil {
+			return err
 		}
+	}
+	if m == nil {
 		if a.identity().Cluster.ID != "" {
 			a.log.Warn("leaving the cluster without telling the managers", "error", "its services have not started")
 			// The disk may be a copy of another node's, with that node's name.
@@ -52,6 +69,7 @@ func (a *Agent) leave(ctx context.Context, force bool) error {
 		// With force what a lost data directory told of is cleared away, too.
 		sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*spec.DefaultStopGrace)
 		defer cancel()
+		a.keeper().keepVolumes(sctx)
 		return errors.Join(a.removeTasks(sctx), a.forget())
 	}
 	// The managers first: they must agree, and then give this node nothing new.
@@ -60,16 +78,22 @@ func (a *Agent) leave(ctx context.Context, force bool) error {
 	} else if err != nil {
 		a.log.Warn("leaving the cluster without telling the managers", "error", err)
 	}
-	return a.end(ctx, m)
+	own := a.keeper().keepVolumes(context.WithoutCancel(ctx))
+	if !how.unasked {
+		own = nil
+	}
+	return a.end(ctx, m, own...)
 }
 
-// end stops a member and its tasks, and forgets its cluster. a.mu is held.
-func (a *Agent) end(ctx context.Context, m *member) error {
+// end stops a member and its tasks, and forgets its cluster. It saves the files of some containers first. a.mu is held.
+func (a *Agent) end(ctx context.Context, m *member, saved ...spec.Task) error {
 	m.addresses.Yield(context.WithoutCancel(ctx))
 	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*spec.DefaultStopGrace)
 	defer cancel()
 	var errs []error
-	if err := m.tasks.StopAll(sctx); err != nil {
+	if len(saved) > 0 {
+		m.tasks.Halt(sctx) // which removes nothing
+	} else if err := m.tasks.StopAll(sctx); err != nil {
 		errs = append(errs, err)
 	}
 	if err := m.g.Leave(sctx); err != nil {
@@ -77,8 +101,11 @@ func (a *Agent) end(ctx context.Context, m *member) error {
 	}
 	a.setMember(nil)
 	m.stop()
+	unsaved := a.keeper().saveFiles(ctx, saved)
 	// What a runner could not stop in time.
-	errs = append(errs, a.removeTasks(sctx), a.forget())
+	sctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), 2*spec.DefaultStopGrace)
+	defer cancel()
+	errs = append(errs, a.removeTasks(sctx, unsaved...), a.forget())
 	return errors.Join(errs...)
 }
 
@@ -123,12 +150,14 @@ func (m *member) depart(ctx context.Context, force bool) error {
 	return err
 }
 
-// removeTasks ends all that the runtime has.
-func (a *Agent) removeTasks(ctx context.Context) error {
+// removeTasks ends all that the runtime has, except the tasks with some IDs.
+func (a *Agent) removeTasks(ctx context.Context, except ...string) error {
 	left, err := a.cfg.Runtime.List(ctx)
 	errs := []error{err}
 	for _, t := range left {
-		errs = append(errs, a.cfg.Runtime.Remove(ctx, t.ID))
+		if !slices.Contains(except, t.ID) {
+			errs = append(errs, a.cfg.Runtime.Remove(ctx, t.ID))
+		}
 	}
 	return errors.Join(errs...)
 }

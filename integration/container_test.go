@@ -128,7 +128,7 @@ func testContainers(t *testing.T, s site) {
 		t.Errorf("top of a container among the node's processes:\n%s", got)
 	}
 	s.ok("node1", "shoal exec seer busybox true")
-	s.ok("node1", "shoal rm -f seer")
+	s.ok("node1", "shoal rm -fv seer")
 	s.eventually(10*time.Second, func() error {
 		if out, err := exec.Command("pgrep", "-f", "sleep 1234").Output(); err == nil {
 			return fmt.Errorf("left of the container: %s", out)
@@ -140,7 +140,7 @@ func testContainers(t *testing.T, s site) {
 	s.ok("node1", "shoal run -d --name store --node node2 --network app -v /more web:1")
 	s.ok("node1", "shoal run --rm --volumes-from store --entrypoint /bin/sh web:1 -c 'cat /data/seed; echo kept >> /data/seed; echo kept > /more/x'")
 	s.ok("node1", "shoal run -d --name second --volumes-from store:ro --entrypoint /bin/busybox web:1 sleep 1000")
-	s.ok("node1", "shoal rm -f store")
+	s.ok("node1", "shoal rm -fv store")
 	if got := s.ok("node1", "shoal exec second busybox cat /data/seed /more/x"); got != "from the image\nkept\nkept" {
 		t.Errorf("volumes of another container, which was removed: %q", got)
 	}
@@ -148,7 +148,7 @@ func testContainers(t *testing.T, s site) {
 		t.Errorf("--volumes-from store:ro can be written: %+v", r)
 	}
 	s.fails("node1", "is on another node", "shoal run --rm --node node1 --volumes-from second web:1")
-	s.ok("node1", "shoal rm -f second")
+	s.ok("node1", "shoal rm -fv second")
 	if got := s.ok("node2", "shoal volume ls -q"); got != before {
 		t.Errorf("volumes: %s; before: %s", got, before)
 	}
@@ -224,7 +224,7 @@ func testContainers(t *testing.T, s site) {
 		}
 		return nil
 	})
-	s.ok("node1", "shoal rm -f caps")
+	s.ok("node1", "shoal rm -fv caps")
 
 	// -P: what the image and --expose name, but for what is published anyway; an image that
 	// the node has not yet is fetched, or is not there.
@@ -244,7 +244,7 @@ func testContainers(t *testing.T, s site) {
 			return nil
 		})
 	}
-	s.ok("node1", "shoal rm -f all")
+	s.ok("node1", "shoal rm -fv all")
 	s.fails("node1", "no such image: exposing:1", "shoal run -P --pull never exposing:1")
 
 	// Another platform, and a program of the node for an image.
@@ -458,7 +458,7 @@ func TestContainerFilesStay(t *testing.T) {
 	s.fails("node1", "its files are not kept", "shoal cp %s:/log %s/x", first.ID, dir)
 	s.ok("node1", "shoal svc rm web")
 
-	s.ok("node1", "shoal rm -f c again")
+	s.ok("node1", "shoal rm -fv c again")
 	s.eventually(30*time.Second, func() error {
 		if err := s.containersLeft(); err != nil {
 			return err

@@ -191,7 +191,8 @@ func (s *Server) swarmLeave(w http.ResponseWriter, r *http.Request) error {
 	if m, err := s.info(r.Context()); err == nil && m.GetCluster() == "" { // and so its own containers stay
 		return status(http.StatusServiceUnavailable, "This node is not part of a swarm")
 	}
-	if _, err := s.c.Local.Leave(r.Context(), &shoalv1.LeaveRequest{Force: flag(r, "force")}); err != nil {
+	req := &shoalv1.LeaveRequest{Force: flag(r, "force"), DeleteContainers: new(false)} // Docker's force keeps them
+	if _, err := s.c.Local.Leave(r.Context(), req); err != nil {
 		return already(err)
 	}
 	w.WriteHeader(http.StatusOK)

@@ -6579,8 +6579,8 @@ type ShowClusterResponse struct {
 	ManagersDown    []string               `protobuf:"bytes,5,rep,name=managers_down,json=managersDown,proto3" json:"managers_down,omitempty"`            // names
 	Encrypting      string                 `protobuf:"bytes,130,opt,name=encrypting,proto3" json:"encrypting,omitempty"`                                  // step while the cluster turns encryption on: accept, send or refuse
 	EncryptingWaits []string               `protobuf:"bytes,131,rep,name=encrypting_waits,json=encryptingWaits,proto3" json:"encrypting_waits,omitempty"` // what the next step waits for
-	ContainerScope  string                 `protobuf:"bytes,170,opt,name=container_scope,json=containerScope,proto3" json:"container_scope,omitempty"`    // where Docker's socket looks for a name: node or cluster; empty: cluster, by default
-	RemoteChange    *RemoteChange          `protobuf:"bytes,171,opt,name=remote_change,json=remoteChange,proto3" json:"remote_change,omitempty"`          // the last one of a single container
+	ContainerScope  string                 `protobuf:"bytes,170,opt,name=container_scope,json=containerScope,proto3" json:"container_scope,omitempty"`    // where Docker's socket looks for a name: always node
+	RemoteChange    *RemoteChange          `protobuf:"bytes,171,opt,name=remote_change,json=remoteChange,proto3" json:"remote_change,omitempty"`          // never set
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -6772,7 +6772,7 @@ type UpdateClusterRequest struct {
 	Version        uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`                                          // refuse if the settings have another; 0: any
 	PlainTcp       *bool                  `protobuf:"varint,150,opt,name=plain_tcp,json=plainTcp,proto3,oneof" json:"plain_tcp,omitempty"`                // see Cluster; absent: it stays
 	MeshIsolation  *bool                  `protobuf:"varint,160,opt,name=mesh_isolation,json=meshIsolation,proto3,oneof" json:"mesh_isolation,omitempty"` // the same
-	ContainerScope string                 `protobuf:"bytes,170,opt,name=container_scope,json=containerScope,proto3" json:"container_scope,omitempty"`     // see ShowClusterResponse; empty: it stays
+	ContainerScope string                 `protobuf:"bytes,170,opt,name=container_scope,json=containerScope,proto3" json:"container_scope,omitempty"`     // empty or node
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -24239,7 +24239,7 @@ func (x *VolumeCreateResponse) GetVolume() *Volume {
 type VolumeRemoveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"` // one that is not there is no error
+	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"` // also data that a service returns to; one that is not there is no error
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -25604,10 +25604,12 @@ func (x *JoinResponse) GetWarnings() []string {
 }
 
 type LeaveRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Force         bool                   `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Force bool                   `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"` // also if this is the last manager, or no manager answers
+	// Whether the node's own containers may be deleted. If not, a node that has any refuses. Absent: as force.
+	DeleteContainers *bool `protobuf:"varint,2,opt,name=delete_containers,json=deleteContainers,proto3,oneof" json:"delete_containers,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *LeaveRequest) Reset() {
@@ -25643,6 +25645,13 @@ func (*LeaveRequest) Descriptor() ([]byte, []int) {
 func (x *LeaveRequest) GetForce() bool {
 	if x != nil {
 		return x.Force
+	}
+	return false
+}
+
+func (x *LeaveRequest) GetDeleteContainers() bool {
+	if x != nil && x.DeleteContainers != nil {
+		return *x.DeleteContainers
 	}
 	return false
 }
@@ -31366,9 +31375,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\fJoinResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12&\n" +
 	"\x04node\x18\x02 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"$\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"l\n" +
 	"\fLeaveRequest\x12\x14\n" +
-	"\x05force\x18\x01 \x01(\bR\x05force\"\x0f\n" +
+	"\x05force\x18\x01 \x01(\bR\x05force\x120\n" +
+	"\x11delete_containers\x18\x02 \x01(\bH\x00R\x10deleteContainers\x88\x01\x01B\x14\n" +
+	"\x12_delete_containers\"\x0f\n" +
 	"\rLeaveResponse\"\x0f\n" +
 	"\rDoctorRequest\"\xd8\x03\n" +
 	"\x0eDoctorResponse\x126\n" +
@@ -32759,6 +32770,7 @@ func file_shoal_v1_shoal_proto_init() {
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
+	file_shoal_v1_shoal_proto_msgTypes[358].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[432].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

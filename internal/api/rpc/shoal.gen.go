@@ -248,7 +248,7 @@ type ControlClient interface {
 	ChangeOwnTask(ctx context.Context, req *shoalv1.ChangeOwnTaskRequest) (*shoalv1.ChangeOwnTaskResponse, error)
 	ChangeOwnNetwork(ctx context.Context, req *shoalv1.ChangeOwnNetworkRequest) (*shoalv1.ChangeOwnNetworkResponse, error)
 	ListOwnNetworks(ctx context.Context, req *shoalv1.ListOwnNetworksRequest) (*shoalv1.ListOwnNetworksResponse, error)
-	// NoteRemoteChange adds an event to the cluster's, and remembers the change for doctor.
+	// NoteRemoteChange adds an event to the cluster's.
 	NoteRemoteChange(ctx context.Context, req *shoalv1.NoteRemoteChangeRequest) (*shoalv1.NoteRemoteChangeResponse, error)
 }
 

@@ -152,7 +152,7 @@ type ControlClient interface {
 	ChangeOwnTask(ctx context.Context, req *connect.Request[shoalv1.ChangeOwnTaskRequest]) (*connect.Response[shoalv1.ChangeOwnTaskResponse], error)
 	ChangeOwnNetwork(ctx context.Context, req *connect.Request[shoalv1.ChangeOwnNetworkRequest]) (*connect.Response[shoalv1.ChangeOwnNetworkResponse], error)
 	ListOwnNetworks(ctx context.Context, req *connect.Request[shoalv1.ListOwnNetworksRequest]) (*connect.Response[shoalv1.ListOwnNetworksResponse], error)
-	// NoteRemoteChange adds an event to the cluster's, and remembers the change for doctor.
+	// NoteRemoteChange adds an event to the cluster's.
 	NoteRemoteChange(ctx context.Context, req *connect.Request[shoalv1.NoteRemoteChangeRequest]) (*connect.Response[shoalv1.NoteRemoteChangeResponse], error)
 }
 

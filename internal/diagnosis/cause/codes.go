@@ -82,6 +82,7 @@ const (
 	RunsElsewhere = "runs-elsewhere" // Address: another machine is this node
 	VolumeLost    = "volume-lost"    // the node no longer has the data of a volume
 	VolumeNeeded  = "volume-needed"  // Detail: a service returns to the volume, or no manager can tell
+	HasContainers = "has-containers" // Detail: leaving would delete the node's own containers
 	InUse         = "in-use"         // a task has the image or volume
 	PortPublished = "port-published" // Port, Protocol
 	PortReserved  = "port-reserved"  // Port, Protocol: Shoal or its routes need it

@@ -1621,7 +1621,7 @@ type ControlHandler interface {
 	ChangeOwnTask(context.Context, *connect.Request[v1.ChangeOwnTaskRequest]) (*connect.Response[v1.ChangeOwnTaskResponse], error)
 	ChangeOwnNetwork(context.Context, *connect.Request[v1.ChangeOwnNetworkRequest]) (*connect.Response[v1.ChangeOwnNetworkResponse], error)
 	ListOwnNetworks(context.Context, *connect.Request[v1.ListOwnNetworksRequest]) (*connect.Response[v1.ListOwnNetworksResponse], error)
-	// NoteRemoteChange adds an event to the cluster's, and remembers the change for doctor.
+	// NoteRemoteChange adds an event to the cluster's.
 	NoteRemoteChange(context.Context, *connect.Request[v1.NoteRemoteChangeRequest]) (*connect.Response[v1.NoteRemoteChangeResponse], error)
 }
 

@@ -12,7 +12,11 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/internal/base/defaults"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
+	"github.com/shoalnet/shoal/spec"
 )
 
 func initCmd(c *cli.Env, ownAddr func(netip.Addr) bool) *cobra.Command {
@@ -27,7 +31,8 @@ With --force-new-cluster it recovers this manager's cluster after most managers 
 for good. Services, networks, workers and join tokens stay, and tasks continue. The other
 managers are rejected and listed as down until 'shoal node rm' removes them. If one comes
 back it leaves the cluster, and can join again. The last changes that only the lost managers
-had may be missing. The old Raft log is kept in raft.lost in the data directory.`,
+had may be missing. The old Raft log is kept in raft.lost in the data directory, until a
+secret is next removed.`,
 		Example: `  shoal init
   shoal init --force-new-cluster     # on the remaining manager
   shoal init --advertise-addr 192.0.2.1
@@ -161,9 +166,16 @@ func leaveCmd(c *cli.Env) *cobra.Command {
 		Short: "Leave the cluster, and remove its tasks and networks here",
 		Args:  cli.Exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			done := c.Progress("Leaving: draining and stopping this node's tasks")
-			_, err := c.Local().Leave(cmd.Context(), req)
-			done()
+			leave := func() error {
+				defer c.Progress("Leaving: draining and stopping this node's tasks")()
+				_, err := c.Local().Leave(cmd.Context(), req)
+				return err
+			}
+			err := leave()
+			if err != nil && agrees(c, causeof.Error(err)) {
+				req.DeleteContainers = new(true)
+				err = leave()
+			}
 			if err != nil {
 				return err
 			}
@@ -171,6 +183,11 @@ func leaveCmd(c *cli.Env) *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVarP(&req.Force, "force", "f", false, "leave even if this is the last manager, or no manager responds")
+	cmd.Flags().BoolVarP(&req.Force, "force", "f", false, "delete this node's own containers without asking, and leave even as the last manager, or if no manager responds")
 	return cmd
+}
+
+// agrees asks at the terminal if only the node's containers have kept it from leaving.
+func agrees(c *cli.Env, why spec.Cause) bool {
+	return why.Code == cause.HasContainers && c.Confirm(output.Capital(why.Arg(cause.Detail))+". Go on?")
 }

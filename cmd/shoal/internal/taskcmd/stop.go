@@ -30,14 +30,14 @@ their output, and 'shoal start' runs them again.`,
 			if err != nil {
 				return err
 			}
-			return endTasks(cmd.Context(), c, args, false, s)
+			return endTasks(cmd.Context(), c, args, ending{how: s})
 		}}
 	how.add(cmd)
 	return cmd
 }
 
 func rmCmd(c *cli.Env) *cobra.Command {
-	var force bool
+	var force, volumes bool
 	cmd := &cobra.Command{Use: "rm TASK [TASK...]", Short: "Remove tasks created with shoal run", Aliases: []string{"remove"}, Args: cli.AtLeast(1),
 		ValidArgsFunction: c.Complete(c.TaskNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -53,14 +53,23 @@ func rmCmd(c *cli.Env) *cobra.Command {
 					}
 				}
 			}
-			return endTasks(cmd.Context(), c, args, true, nil)
+			return endTasks(cmd.Context(), c, args, ending{remove: true, volumes: volumes})
 		}}
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "stop running tasks first")
+	cmd.Flags().BoolVarP(&volumes, "volumes", "v", false, "remove their anonymous volumes too")
 	return cmd
 }
 
+// ending says how tasks end.
+type ending struct {
+	how     *shoalv1.Stopping
+	remove  bool
+	volumes bool // remove the anonymous ones too
+}
+
 // endTasks asks for the end of tasks, and waits for it.
-func endTasks(ctx context.Context, c *cli.Env, refs []string, remove bool, how *shoalv1.Stopping) error {
+func endTasks(ctx context.Context, c *cli.Env, refs []string, end ending) error {
+	remove, how := end.remove, end.how
 	return c.ForEach(refs, func(ref string) error {
 		t, err := c.Task(ctx, ref)
 		if err != nil {
@@ -73,6 +82,11 @@ func endTasks(ctx context.Context, c *cli.Env, refs []string, remove bool, how *
 		if t.Service != "" {
 			return fmt.Errorf("task %s is a replica of a service, which would replace it: use 'shoal svc scale' or 'shoal svc rm', "+
 				"or 'shoal kill' to end only this one", t.Name)
+		}
+		if remove && !end.volumes {
+			if err := keepVolumes(ctx, c, t); err != nil {
+				return err
+			}
 		}
 		if err := c.API().StopTask(ctx, &shoalv1.StopTaskRequest{Ref: t.Id, Remove: remove, Stopping: how}); err != nil {
 			return err
