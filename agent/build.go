@@ -42,6 +42,7 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/proxy"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/mover"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/plugins"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/storage"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/writers"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/peer"
@@ -215,6 +216,7 @@ func (m *member) buildTasks(id identity.Identity) {
 		FrozenDir:      filepath.Join(m.cfg.DataDir, "frozen"),
 		ConfigDir:      filepath.Join(m.cfg.DataDir, "configs"),
 		Files:          m.files,
+		Storage:        m.storage().Examine,
 		ReadOnlyDocker: m.cfg.gate.ReadOnlyDocker, Leases: m.writers, Journal: m.journal, Log: m.log,
 	})
 	m.groups = multicastnode.New(multicastnode.Config{
@@ -228,6 +230,10 @@ func (m *member) buildTasks(id identity.Identity) {
 	})
 }
 
+func (m *member) storage() storage.Node {
+	return storage.Node{Volumes: m.cfg.Volumes, Files: m.cfg.Files}
+}
+
 // buildStorage creates the parts that look after images and volumes.
 func (m *member) buildStorage(id identity.Identity) {
 	m.images = imagesnode.New(imagesnode.Config{
@@ -237,7 +243,8 @@ func (m *member) buildStorage(id identity.Identity) {
 	})
 	m.plugins = &plugins.Watcher{Store: m.cfg.Volumes, Changed: m.reports.Wake}
 	m.mover = mover.New(mover.Config{
-		Node: id.NodeID, Store: m.cfg.Volumes, Managers: m.client, Dial: m.dial, Checkpoint: m.cache.Save, Log: m.log,
+		Filled: m.storage().Filled,
+		Node:   id.NodeID, Store: m.cfg.Volumes, Managers: m.client, Dial: m.dial, Checkpoint: m.cache.Save, Log: m.log,
 		Users: func(ctx context.Context, name string, running bool) ([]string, error) {
 			return m.api.VolumeUsers(ctx, name, running)
 		},

@@ -11,7 +11,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	canarynode "github.com/shoalnet/shoal/internal/feature/canary/onnode"
-	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/writers"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/metrics"
 )
@@ -70,7 +69,6 @@ func (m *member) list() partlist.List {
 		m.mover,
 		m.plugins,
 		m.writers,
-		writers.Advice{Volumes: cfg.Volumes, Mounts: cfg.Files.Mounts},
 		m.images,
 		m.certs,
 		checks.Rules,

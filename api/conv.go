@@ -361,7 +361,7 @@ func Service(s spec.Service, running int) *shoalv1.Service {
 		out.PreviousSpec = ServiceSpec(*s.Previous)
 	}
 	out.Canary, out.Outside, out.Runs = Canary(s.Canary), Outside(s.Outside), Runs(s.Runs)
-	out.Restored = s.Restored
+	out.Restored, out.KeepsVolumes = s.Restored, s.KeepsVolumes
 	if u := s.Update; u != nil {
 		out.UpdateStatus = &shoalv1.UpdateStatus{State: u.State, StartedAtMs: u.StartedAt, CompletedAtMs: u.CompletedAt, Message: u.Message, Since: u.Since,
 			Cause: Cause(u.Cause)}
@@ -389,6 +389,7 @@ func ToService(s *shoalv1.Service) (spec.Service, error) {
 		out.Previous = &p
 	}
 	out.Update, out.Runs, out.Restored = ToUpdateStatus(s.GetUpdateStatus()), ToRuns(s.GetRuns()), s.GetRestored()
+	out.KeepsVolumes = s.GetKeepsVolumes()
 	if out.Canary, err = ToCanary(s.GetCanary()); err != nil {
 		return out, err
 	}
@@ -458,7 +459,7 @@ func ToStopping(s *shoalv1.Stopping) *spec.Stopping {
 func Task(t spec.Task) *shoalv1.Task {
 	out := &shoalv1.Task{Id: t.ID, Name: t.Name, Service: t.Service, Slot: int32(t.Slot), Node: t.Node, Spec: TaskSpec(t.Spec), Desired: t.Desired,
 		Status: TaskStatus(t.Status), Version: t.Version, CreatedMs: t.Created, NotBeforeMs: t.NotBefore, Attempt: int32(t.Attempt), Ports: Ports(t.Ports), ListenWithinMs: t.ListenWithin.Milliseconds(), Run: int32(t.Run), Stopping: Stopping(t.Stopping), Unready: t.Unready,
-		Docker: t.Docker, ByWorker: t.ByWorker, AsksFirst: t.AsksFirst}
+		Docker: t.Docker, ByWorker: t.ByWorker, AsksFirst: t.AsksFirst, KeepsVolumes: t.KeepsVolumes, Inherited: Storage(t.Inherited)}
 	for _, a := range t.Attachments {
 		out.Attachments = append(out.Attachments, &shoalv1.Attachment{Network: a.Network, Addrs: texts(a.Addrs), Aliases: a.Aliases, Iface: a.Iface, Leaving: a.Leaving, Joined: a.Joined, Fixed: a.Fixed, Mac: a.MAC, Service: a.Service,
 			Links: a.Links, Tenure: a.Tenure})
@@ -472,6 +473,7 @@ func ToTask(t *shoalv1.Task) (spec.Task, error) {
 		Desired: t.GetDesired(), Version: t.GetVersion(), Created: t.GetCreatedMs(), NotBefore: t.GetNotBeforeMs(), Attempt: int(t.GetAttempt()), ListenWithin: time.Duration(t.GetListenWithinMs()) * time.Millisecond,
 		Run: int(t.GetRun()), Stopping: ToStopping(t.GetStopping()), Unready: t.GetUnready(), Docker: t.GetDocker()}
 	out.ByWorker, out.AsksFirst = t.GetByWorker(), t.GetAsksFirst()
+	out.KeepsVolumes, out.Inherited = t.GetKeepsVolumes(), ToStorage(t.GetInherited())
 	var err error
 	if out.Spec, err = ToTaskSpec(t.GetSpec()); err != nil {
 		return out, fmt.Errorf("task %s: %w", out.Name, err)

@@ -66,6 +66,9 @@ type Task struct {
 	// Keep: it may be started again (Renew), and goes on with the files that it has of
 	// its own, as a container in Docker does. They stay until Remove.
 	Keep bool `json:"keep,omitempty"`
+	// KeepsVolumes and Inherited are those of its [spec.Task].
+	KeepsVolumes bool           `json:"keeps_volumes,omitempty"`
+	Inherited    []spec.Storage `json:"inherited,omitempty"`
 	// Docker are sources of bind mounts in Spec in whose place is a socket of the task's own
 	// for Docker's API (see DockerServer).
 	Docker []string `json:"docker,omitempty"`

@@ -246,9 +246,11 @@ type ServiceSpec struct {
 	Attach []string `json:"attach,omitempty" level:"7"`
 	// AutoRebalance has the service rebalanced whenever a node has returned or joined.
 	AutoRebalance bool `json:"auto_rebalance,omitempty" level:"23"`
-	// OnMissingVolume says what a replica does if the node with its own volume can't take it: MissingVolumeWait or
-	// MissingVolumeEmpty. Empty: it waits, unless the service was stored before feature level 8.
+	// OnMissingVolume says what a replica does if the node with its data can't take it: MissingVolumeWait or
+	// MissingVolumeEmpty. Empty: it waits, but for volumes without names on a node that is down.
 	OnMissingVolume string `json:"on_missing_volume,omitempty" level:"8"`
+	// SharesFiles is the user's word that several tasks may write to the same files: --single-writer=false.
+	SharesFiles bool `json:"shares_files,omitempty" level:"30"`
 	// Egress is the name of the floating address that the tasks' connections to the outside come from; empty: they come
 	// from their node's address.
 	Egress string `json:"egress,omitempty" level:"11"`
@@ -640,6 +642,8 @@ type Service struct {
 	Runs *Runs `json:"runs,omitempty" level:"28"`
 	// Restored is set while a job has no run, because a rollback has given it its spec. Like Runs, it changes without Version.
 	Restored bool `json:"restored,omitempty" level:"30"`
+	// KeepsVolumes is set while replicas inherit volumes without names. It changes without Version.
+	KeepsVolumes bool `json:"keeps_volumes,omitempty" level:"30"`
 }
 
 // Ingresses returns Ingress and MoreIngress, or nothing if the service has no Ingress.

@@ -42,9 +42,10 @@ func (s ServiceSpec) MayBeStable() bool {
 	return !s.Job() && !first(s.Update, s.UpdatePolicy()) && !first(s.Rollback, s.RollbackPolicy())
 }
 
-// InForce returns a policy of the service's spec as it applies: with stable addresses, old tasks stop first.
+// InForce returns a policy of the service's spec as it applies: with stable addresses or inherited volumes, old tasks stop
+// first.
 func (s *Service) InForce(p UpdateConfig) UpdateConfig {
-	if s.Stable {
+	if s.Stable || s.KeepsVolumes && !p.Overlap {
 		p.Order = StopFirst
 	}
 	return p

@@ -197,6 +197,9 @@ type Task struct {
 	// AsksFirst has the node start the program only once the managers have stored the state starting. If the task is
 	// lost before that, its program has never run.
 	AsksFirst bool `json:"asks_first,omitempty" level:"30"`
+	// KeepsVolumes has the node keep the task's volumes without names for its successors. Inherited are those of earlier tasks.
+	KeepsVolumes bool      `json:"keeps_volumes,omitempty" level:"30"`
+	Inherited    []Storage `json:"inherited,omitempty" level:"30"`
 }
 
 // ServiceName returns the name of the task's service, with which its own name begins; "" if it has none.
@@ -247,7 +250,7 @@ func (t Task) StopWith() (signal string, grace time.Duration) {
 func (t Task) Clone() Task {
 	t.Spec = t.Spec.Clone()
 	t.Attachments, t.Ports = CloneAttachments(t.Attachments), slices.Clone(t.Ports)
-	t.Stopping = t.Stopping.Clone()
+	t.Stopping, t.Inherited = t.Stopping.Clone(), slices.Clone(t.Inherited)
 	return t
 }
 

@@ -53,7 +53,7 @@ func (m Mount) local() bool {
 func (c Container) VolumeUses() (out []VolumeUse) {
 	for _, m := range c.Mounts {
 		if m.local() {
-			out = addUse(out, VolumeUse{Name: m.Source, Writes: !m.ReadOnly})
+			out = AddUse(out, VolumeUse{Name: m.Source, Writes: !m.ReadOnly})
 		}
 	}
 	return out
@@ -67,7 +67,7 @@ func (s Service) VolumeUses(slot int) (out []VolumeUse) {
 			continue
 		}
 		if name, own, ok := s.source(m, slot); ok {
-			out = addUse(out, VolumeUse{Name: name, Writes: !m.ReadOnly, Own: own})
+			out = AddUse(out, VolumeUse{Name: name, Writes: !m.ReadOnly, Own: own})
 		}
 	}
 	return out
@@ -107,7 +107,8 @@ func (s Service) source(m Mount, slot int) (name string, own, ok bool) {
 	return name, single || !s.Spec.Global() && name != expand(slot+1, "a"), true
 }
 
-func addUse(uses []VolumeUse, u VolumeUse) []VolumeUse {
+// AddUse adds a use to a list that has each name once.
+func AddUse(uses []VolumeUse, u VolumeUse) []VolumeUse {
 	if i := slices.IndexFunc(uses, func(o VolumeUse) bool { return o.Name == u.Name }); i >= 0 {
 		uses[i].Writes = uses[i].Writes || u.Writes
 		return uses
@@ -155,14 +156,12 @@ const (
 	VolumeWaits     = "waits"      // a replica waits for its data
 	VolumeDiverged  = "diverged"   // a replica runs without data that it wrote earlier
 	VolumeUnused    = "unused"     // there is a second copy with other data
-	VolumeFailsOver = "fails-over" // a service of an earlier version would start without its data
+	VolumeFailsOver = "fails-over" // only below feature level 30: a service would start without its data
 	VolumeStays     = "stays"      // a replica can't leave its node
 	VolumeHeldUp    = "move"       // a move can't end
 	VolumeLost      = "lost"       // the node no longer has the data
 	VolumeReader    = "reader"     // a replica reads another copy than the one that is written
 	VolumeMajority  = "majority"   // one node has most members of a service
-
-	VolumeEarlierRules = "earlier-rules" // a service keeps the rules of an earlier version
 )
 
 // What a drain does to a replica that writes to a volume of the node.

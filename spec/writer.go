@@ -62,6 +62,8 @@ func (s ServiceSpec) validateSingleWriter() error {
 		return errors.New("writer-lease has no effect without single-writer: set both")
 	case !t.SingleWriter:
 		return nil
+	case s.SharesFiles:
+		return errors.New("single-writer is both true and false: set one of them")
 	case s.Attaches():
 		return errors.New("a service with --attach runs no program, so it can't be a single writer")
 	case slices.Contains(t.HostNamespaces, "pid"):

@@ -42,7 +42,7 @@ func shoalOptions(s *spec.ServiceSpec) []shoalOption {
 		listOption("prefer", &s.Balance.Prefer, spec.ParsePrefer),
 		wordOption("on-missing-volume", &s.OnMissingVolume, spec.ParseOnMissingVolume),
 		wordOption("auto-rebalance", &s.AutoRebalance, parseSwitch),
-		wordOption("single-writer", &s.Task.SingleWriter, parseSwitch),
+		singleWriterOption(s),
 		wordOption("writer-lease", &s.Task.WriterLease, parseWriterLease),
 		wordOption("stable-addresses", &s.StableAddresses, parseStable),
 		wordOption("egress", &s.Egress, func(name string) (string, error) { return name, spec.ValidateAddressName(name) }),

@@ -141,7 +141,11 @@ func wordOption[T any](name string, field *T, parse func(string) (T, error)) sho
 }
 
 func setShoalOptions(in ownSource, out *spec.ServiceSpec) error {
-	return setOptions(in, out, &spec.CanaryRequest{})
+	err := setOptions(in, out, &spec.CanaryRequest{})
+	if in.file.compose && !out.Job() { // Compose keeps volumes without names, too
+		out.OnMissingVolume = cmp.Or(out.OnMissingVolume, spec.MissingVolumeWait)
+	}
+	return err
 }
 
 // setOptions reads all keys under shoalKey.

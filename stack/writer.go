@@ -19,6 +19,16 @@ func parseSwitch(word string) (bool, error) {
 	return false, fmt.Errorf("%q: use true or false", word)
 }
 
+// singleWriterOption returns the key single-writer. Its value false says more than its absence.
+func singleWriterOption(s *spec.ServiceSpec) shoalOption {
+	o := wordOption("single-writer", &s.Task.SingleWriter, parseSwitch)
+	return shoalOption{o.name, func(value any) error {
+		err := o.set(value)
+		s.SharesFiles = value != nil && !s.Task.SingleWriter
+		return err
+	}}
+}
+
 // parseWriterLease reads the key writer-lease.
 func parseWriterLease(word string) (time.Duration, error) {
 	d, err := time.ParseDuration(word)

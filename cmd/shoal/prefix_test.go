@@ -33,7 +33,6 @@ var prefixLines = map[string][]string{
 	},
 	"service": {
 		"svc update -d --replicas 2 REF", "svc scale -d REF=2", "svc rollback -d REF", "svc rebalance -d REF",
-		"upgrade adopt REF", "upgrade keep REF",
 		"svc promote -d REF", "svc rm REF REF", "net connect thing REF", "net disconnect thing REF",
 	},
 	"task": {

@@ -44,7 +44,9 @@ func crowded(p *planner, v *service) (_ *task, stays string) {
 }
 
 // keepsData reports whether a service's replica would leave files behind on its node.
-func keepsData(v *service) bool { return v.Spec.Task.WritesNode() || len(v.VolumeUses(1)) > 0 }
+func keepsData(v *service) bool {
+	return v.Spec.Task.WritesNode() || v.KeepsVolumes || len(v.VolumeUses(1)) > 0
+}
 
 // countMoves counts the replicas that a rebalance replaces where their successors will run. So each rebalance of a
 // series sees the earlier ones as done.

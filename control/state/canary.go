@@ -228,6 +228,10 @@ func (s *State) checkCanary(v *service, old, sp spec.ServiceSpec, fresh, byFile 
 		return errors.New("it keeps its addresses on the LAN, and two versions of a slot can't share one: " +
 			"update it without a canary, or with --stable-addresses=false first")
 	}
+	if v.KeepsVolumes {
+		return errors.New("its replica keeps data in a volume without a name, and two versions could corrupt that: " +
+			"update it without a canary, or mount a tmpfs there")
+	}
 	if err := cmp.Or(old.ValidateCanary(), sp.ValidateCanary()); err != nil || !fresh {
 		return err
 	}

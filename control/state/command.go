@@ -215,7 +215,7 @@ type UpdateService struct {
 	Promote bool                `json:"promote,omitempty" level:"11"`
 	// RoutesFrom are services that lose the routes of Spec in the same step. The pointer keeps the type comparable.
 	RoutesFrom *[]string `json:"routes_from,omitempty" level:"17"`
-	// Rules, instead of all else, is ChooseCurrent or spec.RulesKept.
+	// Rules, instead of all else, is ChooseCurrent or spec.RulesKept. Only the logs of older versions have it.
 	Rules string `json:"rules,omitempty" level:"22"`
 }
 
@@ -343,6 +343,8 @@ type ReportTasks struct {
 	Now   int64                      `json:"now"` // Unix milliseconds, the leader's clock: restart delays count from it
 	// Complete says that the node has told how all of its tasks are. The others are as it has reported before.
 	Complete bool `json:"complete,omitempty" level:"22"`
+	// Storage has what tasks have at their mounts, by their IDs. It is taken up before Tasks.
+	Storage map[string][]spec.Storage `json:"storage,omitempty" level:"30"`
 }
 
 // Schedule carries out what [Plan] decided. Each operation checks that what it

@@ -53,6 +53,8 @@ type FormerDeploy struct {
 	Blobs    []spec.Blob        `json:"blobs,omitempty" level:"28"`    // without data: the state keeps these versions
 	Networks map[string]string  `json:"networks,omitempty" level:"28"` // names of the services' networks, by ID
 	Needs    []DeployNeed       `json:"needs,omitempty" level:"28"`
+	// Storage has the volumes without names of the services that the deploy prunes, by the service's name.
+	Storage map[string]storage `json:"storage,omitempty" level:"30"`
 }
 
 // deploy is the record of a stack's last deploy or rollback.
@@ -81,6 +83,7 @@ type deployEnv interface {
 	Blob(kind spec.BlobKind, ref string) (spec.Blob, error)
 	Network(ref string) (spec.Network, error)
 	falters(serviceID string) bool
+	serviceNamed(name string) *service
 }
 
 // Deploys is the part of the state that lets stacks be rolled back.
@@ -172,6 +175,7 @@ func (ds Deploys) begin(c *NoteDeploy, last *deploy) {
 		d.Former = *last.wayBack()
 	}
 	d.Former = ds.withBlobs(ds.withServices(d.Former, c), c)
+	d.Former.Storage = ds.withStorage(d.Former, c.Pruned)
 	d.Updated = slices.Clone(c.Services)
 	ds.byStack[c.Stack] = d
 	if text, _ := json.Marshal(d); len(text) > MaxDeployRecord { // plain values, which commands have brought as JSON

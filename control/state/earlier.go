@@ -1,17 +1,14 @@
 package state
 
 import (
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
-	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/upgrade/earlier"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Services and users keep what an earlier version gave them. The cluster notes that when its level rises.
+// The log of an older cluster has services that keep the rules of their versions. migrateVolumes ends that.
 
 // upgrade is the rise of a cluster's level to spec.LevelRules or above.
 type upgrade struct {
@@ -80,33 +77,5 @@ func (v *service) followReaderChoice(old spec.ServiceSpec) {
 		if v.Rules = spec.RulesKept; now != spec.MissingVolumeEmpty {
 			v.Rules = spec.RulesCurrent
 		}
-	}
-}
-
-// rulesWarning offers the current rules for a service on which they have an effect. Its Kind is empty for other ones.
-func (vs *volumes) rulesWarning(v *service) VolumeWarning {
-	if v.Rules != spec.RulesEarlier {
-		return VolumeWarning{}
-	}
-	judged := v.Service
-	if v.failsOver { // another warning names its own volumes
-		judged.Spec.OnMissingVolume = spec.MissingVolumeEmpty
-	}
-	risks := earlier.Risks(&judged, func(volume string) string {
-		if vol := vs.byName[volume]; vol != nil {
-			if c := vs.written(vol); c != nil {
-				return vs.copyNode(c)
-			}
-		}
-		return ""
-	})
-	if len(risks) == 0 {
-		return VolumeWarning{}
-	}
-	name := v.Spec.Name
-	return VolumeWarning{
-		Kind: spec.VolumeEarlierRules, Service: name,
-		Message: fmt.Sprintf("service %s keeps the rules of the version that created it: %s", name, strings.Join(risks, "; ")),
-		Hint:    fmt.Sprintf("take the safer rules with %s, or keep these with %s", advice.AdoptRules.For(name), advice.KeepRules.For(name)),
 	}
 }

@@ -25,57 +25,37 @@ func (d *disks) wantSameTasks(service string, before []spec.Task) {
 }
 
 func TestUpgradeLeavesReadersWhereTheyAre(t *testing.T) {
-	for name, choose := range map[string]func(d *disks, id string){
-		"adopt": func(d *disks, id string) {
-			d.must(Command{UpdateService: &UpdateService{Ref: id, Rules: ChooseCurrent}})
-		},
-		"wait": func(d *disks, id string) { d.change(id, onMissing(spec.MissingVolumeWait)) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			d := disksAt(t, spec.LevelUsers, 3)
-			db, web := d.database("db", 1), d.database("web", 3, readOnly)
-			before := d.live(web)
-			d.raise()
-			d.rest()
-			d.wantSameTasks(web, before)
-			d.wantWarnings("shoal upgrade adopt db", "don't see what is written to volume data")
-			d.must(Command{UpdateService: &UpdateService{Ref: db, Rules: spec.RulesKept}})
-			d.change(web, env("2"))
-			if d.rest(); len(d.spread(web)) != 3 {
-				t.Fatalf("an update has gathered the readers:\n%s", d.dump())
-			}
-			choose(d, web)
-			if d.rest(); len(d.spread(web)) != 1 {
-				t.Fatalf("the readers haven't gone to the data:\n%s", d.dump())
-			}
-			d.wantWarnings()
-			d.checkReplay(len(d.log) / 2)
-		})
+	d := disksAt(t, spec.LevelUsers, 3)
+	d.database("db", 1)
+	web := d.database("web", 3, readOnly)
+	before := d.live(web)
+	d.raise()
+	d.rest()
+	d.wantSameTasks(web, before)
+	d.wantWarnings("with its next update", "with its next update")
+	d.change(web, env("2"))
+	if d.rest(); len(d.spread(web)) != 1 {
+		t.Fatalf("the readers haven't gone to the data:\n%s", d.dump())
+	}
+	d.wantWarnings()
+	d.checkReplay(len(d.log) / 2)
+}
+
+func TestUpgradeGivesServicesTheBudget(t *testing.T) {
+	d := disksAt(t, spec.LevelUsers, 3)
+	id := d.database("q", 3, perSlot, func(sp *spec.ServiceSpec) {
+		sp.Update = &spec.UpdateConfig{Parallelism: 1, FailureAction: spec.FailureContinue}
+	})
+	d.raise()
+	d.down(d.nodeOf(id, 3))
+	d.rest()
+	d.change(id, env("2"))
+	if d.rest(); d.s.Stale(id) != 2 {
+		t.Errorf("the update has stopped members while one is down:\n%s", d.dump())
 	}
 }
 
-func TestServicesKeepTheBudgetOfTheirRelease(t *testing.T) {
-	for level, updated := range map[int]bool{spec.LevelUsers: true, 20: false} {
-		d := disksAt(t, level, 3)
-		id := d.database("q", 3, perSlot, func(sp *spec.ServiceSpec) {
-			sp.Update = &spec.UpdateConfig{Parallelism: 1, FailureAction: spec.FailureContinue}
-		})
-		d.raise()
-		d.down(d.nodeOf(id, 3))
-		d.rest()
-		before := d.s.Data().Forecast(id)
-		d.change(id, env("2"))
-		v, _ := d.s.Service(id)
-		if got := before.Warnings(&v); len(got) != 1 {
-			t.Errorf("level %d: warnings %q", level, got)
-		}
-		if d.rest(); (d.s.Stale(id) == 0) != updated {
-			t.Errorf("level %d:\n%s", level, d.dump())
-		}
-	}
-}
-
-func TestEarlierServiceStartsAfterItsFilesAreDeleted(t *testing.T) {
+func TestUpgradedServiceWaitsForLostFiles(t *testing.T) {
 	d := disksAt(t, spec.LevelUsers, 2)
 	id := d.database("db", 1)
 	d.raise()
@@ -86,7 +66,7 @@ func TestEarlierServiceStartsAfterItsFilesAreDeleted(t *testing.T) {
 	delete(d.rows[home.id], "data")
 	d.scale(id, 1)
 	d.rest()
-	d.only(id)
+	d.wantText(d.waiting(id), "no longer has volume data")
 }
 
 // A job of an earlier version has left a copy on another node, and has so freed the readers.

@@ -82,6 +82,10 @@ func (s *State) rulesOf(v *service) []rule {
 		rules = append(rules, rule{name: "volume plugin " + name, mend: "start the plugin on a node", lapses: true,
 			fits: func(n spec.Node) bool { return slices.Contains(n.VolumePlugins, name) }})
 	}
+	if v.KeepsVolumes {
+		rules = append(rules, rule{name: fmt.Sprintf("a shoal of feature level %d or newer", levels.V1_2), lapses: true,
+			mend: "upgrade shoal on a node", fits: func(n spec.Node) bool { return n.Level >= levels.V1_2 }})
+	}
 	if ps := v.Spec.Platforms; len(ps) > 0 {
 		rules = append(rules, rule{name: "platform " + strings.Join(ps, " or "), mend: "add such a node, or use an image for the nodes' platform", fits: func(n spec.Node) bool { return spec.OnPlatform(ps, n.Platform) }})
 	}
@@ -96,7 +100,7 @@ func (s *State) specLevel(sp spec.ServiceSpec) int {
 	// These only the managers look at.
 	sp.Update, sp.Rollback, sp.ForceUpdate, sp.Constraints, sp.Platforms, sp.Docker = nil, nil, 0, nil, nil, ""
 	sp.Mode, sp.Spread, sp.MaxPerNode, sp.RestartCondition, sp.RestartWindow, sp.MaxConcurrent = "", nil, 0, "", 0, 0
-	sp.OnMissingVolume, sp.StableAddresses, sp.AutoRebalance = "", "", false
+	sp.OnMissingVolume, sp.StableAddresses, sp.AutoRebalance, sp.SharesFiles = "", "", false, false
 	sp.BackendCheck, sp.BackendConstraints = "", nil
 	sp.Schedule, sp.ScheduleTimezone, sp.ScheduleOverlap, sp.ScheduleMissed, sp.SchedulePaused = "", "", "", "", false
 	level, _ := NeedOf(sp)

@@ -5,4 +5,5 @@ package state
 var migrations = []func(*State){
 	isolateMesh,
 	dropImpliedOrders,
+	migrateVolumes,
 }

@@ -53,7 +53,7 @@ func (replicated) shrink(p *planner, sv *servicePlan) {
 	if k <= 0 {
 		return
 	}
-	if !sv.v.hasSlotVolumes() && !sv.v.Stable {
+	if !sv.v.hasSlotData() && !sv.v.Stable {
 		p.scaleDown(sv, k)
 		return
 	}

@@ -22,6 +22,12 @@ func (q Data) Needed(node string, asked ...string) []string {
 			}
 		}
 	}
+	for _, k := range q.p.s.keptVolumes() {
+		if vol := vs.byNode[node][k.Volume]; vol != nil && (vol.isHome(node) || len(vol.homes) == 0) {
+			needed[k.Volume] = true
+		}
+	}
+	maps.DeleteFunc(needed, func(name string, _ bool) bool { return spec.IsDirectory(name) })
 	return slices.Sorted(maps.Keys(needed))
 }
 

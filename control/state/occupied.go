@@ -21,7 +21,7 @@ func (s *State) occupied(v *service, slot int, but *task) bool {
 	if policy(v).Order != spec.StopFirst {
 		return false
 	}
-	if s.occupies(v, slot, but) {
+	if s.occupies(v, slot, but) || s.holdsInheritance(v, slot, but) {
 		return true
 	}
 	// A service that was removed and created again has the same volumes.
@@ -44,6 +44,16 @@ func (s *State) occupied(v *service, slot int, but *task) bool {
 		return true
 	}
 	return slices.ContainsFunc(s.volumes.formerWriters(v, slot), s.mayRun)
+}
+
+// holdsInheritance reports whether a task other than but still has a volume that a slot inherits.
+func (s *State) holdsInheritance(v *service, slot int, but *task) bool {
+	if v.Spec.Global() {
+		return false // no other slot has it
+	}
+	return slices.ContainsFunc(v.inheritance(slot), func(k spec.Storage) bool {
+		return slices.ContainsFunc(v.tasks, func(t *task) bool { return t != but && t.mounts(k.Volume) && s.mayRun(t) })
+	})
 }
 
 // predecessors counts the ending tasks of the removed services with a name. It leaves out lost tasks, which may never

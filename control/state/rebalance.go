@@ -42,6 +42,8 @@ func (s *State) Unmoved(ref string) string {
 	switch {
 	case v.Spec.Replicas == 0 || v.Spec.Attaches() || v.Spec.HasBackends():
 		why = "it has no replicas"
+	case v.Spec.Replicas > 1 && len(s.volumes.boundTo(v, 1)) > 0:
+		why = "its replicas stay with their data"
 	case v.Spec.Replicas > 1:
 	case s.level < levels.Outcome:
 		why = fmt.Sprintf("a single replica moves only when all managers have feature level %d", levels.Outcome)
@@ -97,8 +99,13 @@ func (s *State) uneven(v *service) ([]*task, error) {
 	if s.rules < levels.EvenOut {
 		choose = p.moves
 	}
+	if v.storage != nil && !v.hasSlotData() {
+		for i := range at { // their successors would get the same node
+			at[i] = slices.DeleteFunc(at[i], func(t *task) bool { return len(s.volumes.boundTo(v, t.Slot)) > 0 })
+		}
+	}
 	moved := choose(sv, at)
-	if len(moved) > 0 && s.volumes.tracked() && v.hasSlotVolumes() {
+	if len(moved) > 0 && s.volumes.tracked() && v.hasSlotData() {
 		return nil, failf(ErrInvalid, "service %s can't be rebalanced: each replica stays with its volume: "+
 			"move one with 'shoal volume move VOLUME NODE'", v.Spec.Name)
 	}

@@ -137,6 +137,7 @@ func (r restorer) services() error {
 	s, in := r.s, r.in
 	for _, vs := range in.Services {
 		v := &service{Service: vs.Service, removed: vs.Removed, rev: vs.Rev, prevRev: vs.PrevRev, past: vs.Past, failsOver: vs.FailsOver, toAll: true}
+		v.storage = newStorage(in.Level, vs.Storage)
 		if err := cmp.Or(v.Spec.Validate(), checkStoredCanary(v)); err != nil {
 			return err
 		}

@@ -270,6 +270,7 @@ func (s *State) removeSlot(v *service, slot int) bool {
 	if !v.isCanary {
 		s.volumes.dropHomes(v, slot)
 		s.slotAddrs().removeSlot(s.services[v.ID], slot)
+		s.followStorage(s.services[v.ID])
 	}
 	return true
 }

@@ -44,6 +44,10 @@ func (s *State) createService(c *CreateService) Result {
 		return refuse(nil)
 	}
 	v := &service{Service: spec.Service{ID: c.ID, Spec: sp, Version: s.index, Created: c.Created}, rev: s.index}
+	v.storage = newStorage(s.level, s.deploys.formerStorage(sp))
+	if err := s.volumes.admitUpdate(nil, v, sp); err != nil {
+		return Result{Err: err}
+	}
 	var u undo
 	spare(s.network, c.Spec.Networks, &u)
 	if err := s.slotAddrs().prepare(v, sp, &u); err != nil {
@@ -67,6 +71,7 @@ func (s *State) createService(c *CreateService) Result {
 	s.outside.set(v, servers)
 	jobRuns{s}.follow(v, spec.ServiceSpec{}, v.rev, c.Created)
 	s.slotAddrs().begin(v)
+	s.followStorage(v)
 	s.slotAddrs().follow(v)
 	nameScopes{s}.follow(v, spec.ServiceSpec{})
 	s.renew(v)
@@ -244,6 +249,9 @@ func (s *State) updateService(c *UpdateService) Result {
 	if next.Global() != v.Spec.Global() || next.Job() != v.Spec.Job() {
 		return Result{Err: failf(ErrInvalid, "service %s: the mode of a service can't be changed: create another", v.Spec.Name)}
 	}
+	if err := s.volumes.admitUpdate(v, v, next); err != nil {
+		return Result{Err: err}
+	}
 	before := v.Service
 	var u undo
 	spare(s.network, next.Networks, &u)
@@ -327,6 +335,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	}
 	v.failsOver = v.failsOver && sp.OnMissingVolume == ""
 	v.followReaderChoice(old)
+	s.followStorage(v)
 	s.renew(v)
 	s.setPorts(v, ports, ingress)
 	s.reroute(v, old.Routes, sp.Routes)

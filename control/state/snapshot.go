@@ -71,6 +71,7 @@ type serviceSnapshot struct {
 	PrevRev   uint64       `json:"prev_rev,omitempty" level:"2"`
 	Past      jobPast      `json:"job_past,omitzero" level:"30"`
 	FailsOver bool         `json:"fails_over,omitempty" level:"8"`
+	Storage   storage      `json:"storage,omitzero" level:"30"`
 }
 
 type taskSnapshot struct {
@@ -128,7 +129,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	if err == nil {
 		parts, err = fillList(parts, "services", slices.Sorted(maps.Keys(s.services)), func(id string) any {
 			v := s.services[id]
-			return &serviceSnapshot{v.Service, v.removed, v.rev, v.prevRev, v.past, v.failsOver}
+			return &serviceSnapshot{v.Service, v.removed, v.rev, v.prevRev, v.past, v.failsOver, v.storage.snapshot()}
 		})
 	}
 	if err == nil {

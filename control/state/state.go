@@ -104,7 +104,8 @@ type service struct {
 	past    jobPast
 	// failsOver: it was stored before levels.Volumes, and nobody has set OnMissingVolume since.
 	failsOver bool
-	isCanary  bool // it is the copy that newVersion returns
+	storage   *storage // nil below levels.V1_2
+	isCanary  bool     // it is the copy that newVersion returns
 
 	networks []*network // that it is on, or was
 	toAll    bool       // its last change concerned all nodes

@@ -110,6 +110,7 @@ func (s *State) assign(t *task, n *node, asked []spec.NetworkAttachment) error {
 	t.Attachments = as
 	t.Node = n.ID
 	s.slotAddrs().assigned(s.services[t.Service], t)
+	s.services[t.Service].bequeath(t)
 	s.volumes.claim(t)
 	s.writers.begin(t, n)
 	return nil
@@ -274,6 +275,7 @@ func (s *State) reportTasks(c *ReportTasks) Result {
 	if n == nil {
 		return Result{Err: &NotFoundError{"node", c.Node}}
 	}
+	s.reportStorage(c)
 	for _, id := range slices.Sorted(maps.Keys(c.Tasks)) {
 		if t := s.tasks[id]; t != nil && t.Node == n.ID {
 			s.report(t, c.Tasks[id], c.Now)

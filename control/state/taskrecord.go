@@ -30,13 +30,16 @@ type taskRecord struct {
 	Docker        string
 	ByWorker      bool
 	AsksFirst     bool
+	KeepsVolumes  bool
+	Inherited     []spec.Storage
 }
 
 func recordOf(t spec.Task) taskRecord {
 	return taskRecord{ID: t.ID, Name: t.Name, Service: t.Service, Node: t.Node, Slot: t.Slot, Spec: new(t.Spec),
 		Attachments: t.Attachments, Ports: t.Ports, Desired: t.Desired, Status: t.Status, Version: t.Version,
 		Created: t.Created, NotBefore: t.NotBefore, Attempt: t.Attempt, ListenWithin: t.ListenWithin, Run: t.Run,
-		Stopping: t.Stopping, Unready: t.Unready, Docker: t.Docker, ByWorker: t.ByWorker, AsksFirst: t.AsksFirst}
+		Stopping: t.Stopping, Unready: t.Unready, Docker: t.Docker, ByWorker: t.ByWorker, AsksFirst: t.AsksFirst,
+		KeepsVolumes: t.KeepsVolumes, Inherited: t.Inherited}
 }
 
 // whole is the inverse of recordOf.
@@ -44,7 +47,8 @@ func (t *taskRecord) whole() spec.Task {
 	return spec.Task{ID: t.ID, Name: t.Name, Service: t.Service, Node: t.Node, Slot: t.Slot, Spec: *t.Spec,
 		Attachments: t.Attachments, Ports: t.Ports, Desired: t.Desired, Status: t.Status, Version: t.Version,
 		Created: t.Created, NotBefore: t.NotBefore, Attempt: t.Attempt, ListenWithin: t.ListenWithin, Run: t.Run,
-		Stopping: t.Stopping, Unready: t.Unready, Docker: t.Docker, ByWorker: t.ByWorker, AsksFirst: t.AsksFirst}
+		Stopping: t.Stopping, Unready: t.Unready, Docker: t.Docker, ByWorker: t.ByWorker, AsksFirst: t.AsksFirst,
+		KeepsVolumes: t.KeepsVolumes, Inherited: t.Inherited}
 }
 
 // changeSpec gives the task a copy of its Spec that change has edited. The copy has the same slices and maps.

@@ -56,7 +56,7 @@ func TestScalingDownKeepsTheFirstCopy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newDisks(t, 3)
-			id := d.database("db", 1)
+			id := d.database("db", 1, onMissing(spec.MissingVolumeEmpty))
 			_, home := d.only(id)
 			d.crowd(home)
 			d.scale(id, 3)
@@ -79,7 +79,7 @@ func TestScalingDownKeepsTheFirstCopy(t *testing.T) {
 func TestLateStartTakesNoHome(t *testing.T) {
 	for turns := range 5 {
 		d := newDisks(t, 2)
-		id := d.database("db", 1)
+		id := d.database("db", 1, onMissing(spec.MissingVolumeEmpty))
 		_, home := d.only(id)
 		d.crowd(home)
 		d.scale(id, 2)
@@ -215,13 +215,20 @@ func TestReaderTakesItsOwnVolumeAlong(t *testing.T) {
 	d.wantAll(backup)
 }
 
-func TestReaderOfAnotherCopyIsNamed(t *testing.T) {
+func TestIdleReadersVolumeMovesWithTheData(t *testing.T) {
 	d := newDisks(t, 3)
-	_, home := d.only(d.database("db", 1))
-	reader := d.database("web", 1, readOnly, constrained("node.id!="+home.id))
-	want := "but the data is written on " + d.s.nodeName(home.id)
-	d.wantText(d.s.VolumeNote(d.live(reader)[0].ID), want)
-	d.wantWarnings(want)
+	id := d.database("db", 1)
+	backup := d.database("backup", 1, readOnly, alsoMounts("archive", false))
+	d.scale(backup, 0)
+	d.rest()
+	_, home := d.only(id)
+	d.avail(home, spec.AvailabilityDrain)
+	d.rest()
+	d.scale(backup, 1)
+	d.rest()
+	_, next := d.only(id)
+	d.wantOn(backup, next)
+	d.wantAll(backup)
 }
 
 func TestRenamedServiceWaitsForTheOldWriter(t *testing.T) {
@@ -331,10 +338,7 @@ func TestReadersAndWritersMeet(t *testing.T) {
 		_, home := d.only(db)
 		d.wantAll(db)
 		d.wantOn(services[1], home)
-		// A stopped reader's own volume doesn't move with the data that it reads.
-		if task, n := d.only(services[2]); n != home {
-			d.wantText(d.s.VolumeNote(task.ID), "but the data is written on")
-		}
+		d.wantOn(services[2], home)
 		d.checkReplay(len(d.log) / 2)
 	})
 }

@@ -14,7 +14,7 @@ import (
 // volumes to guard. The node never creates these anew, also while no manager answers, and reports them as lost. Their
 // replicas wait until the data is back, or until a user removes or imports the volume.
 
-// Guard is a volume with a replica's own data.
+// Guard is a volume with a replica's own data, or a directory that the node is to list.
 type Guard struct {
 	Name string
 	Idle bool // no task has it
@@ -29,9 +29,15 @@ func (vs *volumes) guards(node string) (out []Guard) {
 	}
 	held, global := vs.heldOn(node), vs.ofGlobalServices(node)
 	for _, name := range slices.Sorted(maps.Keys(vs.byNode[node])) {
+		if spec.IsDirectory(name) {
+			continue
+		}
 		if vol := vs.byName[name]; vol.copies[node].hasData() && (global[name] || vs.guarded(vol, node)) {
 			out = append(out, Guard{name, !held[name]})
 		}
+	}
+	for _, name := range vs.askedDirectories(node) {
+		out = append(out, Guard{Name: name})
 	}
 	return out
 }
@@ -91,7 +97,7 @@ func (vs *volumes) guarded(vol *volume, node string) bool {
 
 // serviceChanged has nodes ask again what to guard, and readers look for their data, after a change of a writer.
 func (vs *volumes) serviceChanged(v *service) {
-	if !vs.followsData() || len(v.Spec.Task.Mounts) == 0 && !slices.ContainsFunc(v.tasks, func(t *task) bool { return len(t.volumes.Names) > 0 }) {
+	if !vs.followsData() || !v.hasMounts() && !slices.ContainsFunc(v.tasks, func(t *task) bool { return len(t.volumes.Names) > 0 }) {
 		return
 	}
 	if v.Spec.Global() {
@@ -127,13 +133,16 @@ func (vs *volumes) noteLost(name string, n *node) {
 func (vs *volumes) lostText(volume string, c *volumeCopy) (why, hint string) {
 	name := vs.copyNode(c)
 	restore := "restore a backup with " + advice.ImportLost.For(name, volume)
+	if spec.IsDirectory(volume) {
+		restore = "restore a backup there"
+	}
 	if c.Lost && c.Removed == "" {
 		return fmt.Sprintf("%s no longer has volume %s", name, volume),
 			fmt.Sprintf("mount its disk again, or %s, or give the data up with %s", restore, advice.RemoveLost.For(name, volume))
 	}
 	old := vs.env.nodeWithID(c.Node)
 	if n, err := vs.env.node(name); err == nil && n != old && n.Status == spec.NodeReady && (old == nil || old.Status == spec.NodeDown) {
-		return fmt.Sprintf("volume %s was on an earlier %s, and the new %[2]s doesn't have it", volume, name),
+		return fmt.Sprintf("%s was on an earlier %s, and the new %[2]s doesn't have it", spec.DataName(volume), name),
 			"give it the old disk, or " + restore
 	}
 	return "", ""
@@ -141,6 +150,9 @@ func (vs *volumes) lostText(volume string, c *volumeCopy) (why, hint string) {
 
 // lostWarnings names the copies that replicas would wait for in vain. told has the volumes for which one waits already.
 func (vs *volumes) lostWarnings(vol *volume, told map[string]bool) (out []VolumeWarning) {
+	if spec.IsDirectory(vol.name) {
+		return nil // a replica that waits says so
+	}
 	for _, c := range vs.missed(vol.name, "") {
 		w := VolumeWarning{Kind: spec.VolumeLost, Volume: vol.name, Node: c.Node}
 		if writers := vs.writers(vol, c.Node); len(writers) > 0 {

@@ -162,6 +162,11 @@ func (vs *volumes) moveGroup(node string, names ...string) (volumes []string, wr
 		for _, r := range vs.readersAt(vol.name, node) {
 			addOthers(r)
 		}
+		for _, name := range vs.companions(vol.name, node) {
+			if !slices.Contains(volumes, name) {
+				volumes = append(volumes, name)
+			}
+		}
 	}
 	slices.Sort(volumes)
 	return volumes, writers
@@ -170,7 +175,7 @@ func (vs *volumes) moveGroup(node string, names ...string) (volumes []string, wr
 // replicasAt returns the slots of a service that write to a node's copy of a volume.
 func (vs *volumes) replicasAt(v *service, vol *volume, node string) (out []replica) {
 	slots := slices.Collect(maps.Keys(vol.homes[v.Spec.Name]))
-	if v.Spec.Replicas == 1 {
+	if v.Spec.Replicas == 1 || len(v.sharedWrites()) > 0 {
 		for _, t := range v.tasks { // it may have another slot now
 			slots = append(slots, t.Slot)
 		}
@@ -278,7 +283,7 @@ func (vs *volumes) beginMove(m *spec.VolumeMove, now int64) error {
 
 func volumesText(names []string) string {
 	if len(names) == 1 {
-		return "volume " + names[0]
+		return spec.DataName(names[0])
 	}
 	return "volumes " + spec.FormatNames(names)
 }

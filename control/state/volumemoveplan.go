@@ -180,6 +180,9 @@ func (p *planner) sourceObstacle(m *spec.VolumeMove) string {
 	for _, name := range m.Volumes {
 		c := p.s.volumes.copyOn(name, m.From)
 		switch other := p.s.volumes.activeMove(name); {
+		case c != nil && spec.IsDirectory(name):
+			return fmt.Sprintf("a replica has data in directory %s, and Shoal moves only volumes; if the replica doesn't write "+
+				"there, mount it read-only; else %s", name, p.s.volumes.directoryWayOut(name, c))
 		case other != nil && other != m:
 			return fmt.Sprintf("volume %s is being moved to %s", name, p.s.nodeName(other.To))
 		case c == nil:

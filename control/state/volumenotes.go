@@ -25,13 +25,12 @@ type VolumeCopy struct {
 	Lost           bool     // its node no longer has its data
 	Home           bool     // replicas return to it, also those of a service that is created again
 	Away           string   // why its node can't be reached, like "is down"; empty: it can
-	Earlier        bool     // all of its Writers keep the rules of an earlier version
 }
 
 func (vs *volumes) copiesOf(names []string) (out []VolumeCopy) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		vol := vs.byName[name]
-		if vol == nil {
+		if vol == nil || spec.IsDirectory(name) {
 			continue
 		}
 		for _, c := range vol.copies {
@@ -39,10 +38,8 @@ func (vs *volumes) copiesOf(names []string) (out []VolumeCopy) {
 			if n := vs.env.nodeWithID(c.Node); n == nil || n.Status == spec.NodeDown {
 				away = unavailable(n)
 			}
-			writers := vs.writers(vol, c.Node)
-			current := slices.ContainsFunc(writers, func(name string) bool { return !vs.env.serviceNamed(name).HasEarlierRules() })
-			out = append(out, VolumeCopy{name, c.Node, vs.copyNode(c), c.Empty, c.Mounted, writers, c.Stack,
-				c.Lost, vol.isHome(c.Node), away, len(writers) > 0 && (!current || !vs.followsData())})
+			out = append(out, VolumeCopy{name, c.Node, vs.copyNode(c), c.Empty, c.Mounted, vs.writers(vol, c.Node), c.Stack,
+				c.Lost, vol.isHome(c.Node), away})
 		}
 	}
 	slices.SortFunc(out, func(a, b VolumeCopy) int {
@@ -82,11 +79,8 @@ func (s *State) VolumeWarnings() (out []VolumeWarning) {
 	p := newPlanner(s, 0)
 	for _, name := range slices.Sorted(maps.Keys(s.svcNames)) {
 		v := s.serviceNamed(name)
-		if len(v.Spec.Task.Mounts) > 0 && !v.Spec.Global() {
+		if v.hasMounts() && !v.Spec.Global() {
 			out = append(out, p.serviceWarnings(v)...)
-		}
-		if w := s.volumes.rulesWarning(v); w.Kind != "" {
-			out = append(out, w)
 		}
 	}
 	told := map[string]bool{}
@@ -128,17 +122,6 @@ func (p *planner) serviceWarnings(v *service) (out []VolumeWarning) {
 	if w := p.majorityWarning(v); w.Kind != "" {
 		out = append(out, w)
 	}
-	if !v.failsOver {
-		return out
-	}
-	for _, u := range v.VolumeUses(1) {
-		if d := p.s.volumes.dataOf(v, 1, u); u.Own && u.Writes && (len(d.copies) == 0 || !d.copies[0].Mounted) {
-			return append(out, VolumeWarning{spec.VolumeFailsOver, u.Name, name, "",
-				fmt.Sprintf("service %s was created by an earlier version: if the node with volume %s fails, "+
-					"the replica starts on another node without its data", name, u.Name),
-				"run " + advice.WaitForData.For(name) + ", or choose 'empty' to keep this", 0})
-		}
-	}
 	return out
 }
 
@@ -166,8 +149,7 @@ func (p *planner) replicaWarning(v *service, t *task) VolumeWarning {
 		}
 		if _, stuck := p.drainMove(t, n); stuck != "" {
 			w.Kind, w.Message = spec.VolumeStays, stuckText(n, w.Volume, stuck)
-			w.Hint = "the drain goes on when a node can take it; to leave without the data, run " +
-				advice.LeaveWithoutData.For(v.Spec.Name)
+			w.Hint = "the drain goes on when it can move"
 		}
 		return w
 	}
@@ -185,12 +167,12 @@ func (p *planner) replicaWarning(v *service, t *task) VolumeWarning {
 }
 
 func stuckText(n *node, volume, why string) string {
-	return fmt.Sprintf("keeps running on %s, because volume %s can't move: %s", n.Name, volume, why)
+	return fmt.Sprintf("keeps running on %s, because %s can't move: %s", n.Name, spec.DataName(volume), why)
 }
 
 // copyWarnings returns the copies of a volume that have data which the volume's services don't see.
 func (vs *volumes) copyWarnings(vol *volume) (out []VolumeWarning) {
-	if len(vol.copies) < 2 {
+	if len(vol.copies) < 2 || spec.IsDirectory(vol.name) {
 		return nil
 	}
 	for _, c := range vol.ranked() {
@@ -299,7 +281,7 @@ func (vs *volumes) notes(v *service, t *task) (notes []string) {
 				notes = append(notes, "the move "+w.Text)
 			}
 		}
-		if vol == nil || !u.Own {
+		if vol == nil || !u.Own || spec.IsDirectory(u.Name) {
 			continue
 		}
 		for _, c := range vol.ranked() {

@@ -17,7 +17,9 @@ type data struct {
 	copies []*volumeCopy // any of which will do; none: the volume doesn't exist yet
 	mine   bool          // the replica wrote it, or no other service does
 	reads  bool          // the replica only reads what another one writes there
-	// binds is set if the data is only on these nodes, and the replica is its only writer or one of its readers.
+	// unwritten is set for a reader if no single replica writes there.
+	unwritten bool
+	// binds is set if the data is only on these nodes, and the replica needs it.
 	binds bool
 }
 
@@ -30,8 +32,8 @@ func (d data) on(node string) bool {
 	return slices.ContainsFunc(d.copies, func(c *volumeCopy) bool { return c.Node == node })
 }
 
-// dataOf returns where the replica of a slot finds a volume.
-func (vs *volumes) dataOf(v *service, slot int, u spec.VolumeUse) data {
+// copiesFor returns the copies that a slot's replica goes to if it can. Below levels.V1_2 it is all of dataOf.
+func (vs *volumes) copiesFor(v *service, slot int, u spec.VolumeUse) data {
 	d, vol := data{volume: u.Name}, vs.byName[u.Name]
 	if vol == nil {
 		return d
@@ -88,6 +90,9 @@ func (vs *volumes) allDataOf(v *service, slot int) (out []data) {
 	}
 	weight := func(d data) int { return slices.Index([]bool{d.binds && !d.reads, d.binds, d.mine, true}, true) }
 	slices.SortStableFunc(out, func(a, b data) int { return weight(a) - weight(b) })
+	if v.storage != nil {
+		return out
+	}
 	for i := range out { // a reader runs without the data on other nodes than its first volume's, with a warning
 		if d := &out[i]; d.reads && d.binds && !out[0].on(d.copies[0].Node) {
 			d.binds = false
@@ -111,6 +116,9 @@ func (v *service) hasSlotVolumes() bool {
 // anchor returns the volume that keeps a replica on a node that is drained until the volume has moved, or "".
 func (vs *volumes) anchor(v *service, slot int, n *node) string {
 	for _, d := range vs.allDataOf(v, slot) {
+		if v.storage != nil && len(d.copies) > 1 {
+			continue // another node has it, too
+		}
 		if d.binds && d.foundOn(n.ID) && v.Spec.OnMissingVolume != spec.MissingVolumeEmpty && !vs.env.pinnedTo(v, n) &&
 			(!d.reads || vs.carried(d.volume, n)) {
 			return d.volume
@@ -156,8 +164,11 @@ func (p *planner) pickFor(sv *servicePlan, slot int) (int, spec.Cause) {
 	defer sv.preferTarget(slot, p.nodes)()
 	sv.replaces = runningIn(v, slot)
 	defer func() { sv.replaces = nil }()
-	if sv.home = sv.mode.home(p, slot); len(v.Spec.Task.Mounts) == 0 {
+	if sv.home = sv.mode.home(p, slot); !v.hasMounts() {
 		return p.pick(sv)
+	}
+	if why := p.awaitsFirst(v, slot); why.Code != "" {
+		return -1, why
 	}
 	if sv.home >= 0 {
 		if why := p.s.volumes.lostByGlobal(v, p.nodes[sv.home]); why.Code != "" {
@@ -254,7 +265,7 @@ func (p *planner) preferred(sv *servicePlan, slot int, all []data) (out [][]stri
 			add(false, p.nodes[i].ID)
 		}
 	}
-	// The ledger has neither directories of nodes, nor anything while older managers are in the cluster.
+	// The ledger has nothing while older managers are in the cluster, and no source that changes with the node.
 	untracked := !p.s.volumes.tracked() && slices.ContainsFunc(uses, func(u spec.VolumeUse) bool { return u.Writes })
 	if last != nil && (untracked || v.OwnsFiles()) {
 		add(last.started != 0, last.Node)

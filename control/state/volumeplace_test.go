@@ -44,7 +44,8 @@ func TestReplicaReturnsToItsVolume(t *testing.T) {
 		replicas int
 		change   func(*spec.ServiceSpec)
 	}{
-		"one": {1, onMissing("")}, "empty": {1, onMissing(spec.MissingVolumeEmpty)}, "per slot": {2, perSlot}, "shared": {2, onMissing("")},
+		"one": {1, onMissing("")}, "empty": {1, onMissing(spec.MissingVolumeEmpty)}, "per slot": {2, perSlot},
+		"a copy on each node": {2, onMissing(spec.MissingVolumeEmpty)},
 	}
 	for kind, k := range kinds {
 		for how, replace := range replacements {
@@ -101,7 +102,7 @@ func TestReplicaWaitsForItsData(t *testing.T) {
 	name := d.s.nodeName(home.id)
 	d.down(home)
 	d.rest()
-	d.wantText(d.waiting(id), "volume data is on "+name+", which is down", "bring "+name+" back", "--on-missing-volume empty db")
+	d.wantText(d.waiting(id), "volume data is on "+name+", which is down", "bring "+name+" back", "volume rm --give-up --node "+name+" data")
 	d.wantWarnings("waits: replica db.1 waits for its data: volume data is on " + name + ", which is down")
 	d.back(home)
 	d.rest()
@@ -208,9 +209,9 @@ func TestNodeHasLostTheVolume(t *testing.T) {
 	}
 }
 
-func TestSharedVolumeFailsOver(t *testing.T) {
+func TestCacheFailsOver(t *testing.T) {
 	d := newDisks(t, 3)
-	id := d.database("web", 2)
+	id := d.database("web", 2, onMissing(spec.MissingVolumeEmpty))
 	d.down(d.nodes[d.live(id)[0].Node])
 	d.rest()
 	if len(d.live(id)) != 2 || len(d.diverged()) != 1 {
@@ -237,22 +238,16 @@ func TestVolumeOfAnotherFileSystemFailsOver(t *testing.T) {
 	d.wantWarnings()
 }
 
-func TestEarlierServicesKeepFailingOver(t *testing.T) {
+func TestUpgradeEndsFailoverWithoutData(t *testing.T) {
 	d := oldDisks(t, 3)
 	id := d.database("db", 1)
 	d.raise()
-	d.wantWarnings("shoal svc update --on-missing-volume wait db")
-	d.change(id, env("2")) // like a deploy of the same stack
 	d.rest()
+	d.wantWarnings()
 	_, home := d.only(id)
 	d.down(home)
 	d.rest()
-	_, home = d.only(id)
-	d.wantWarnings("fails-over", "diverged")
-	d.change(id, onMissing(spec.MissingVolumeWait))
-	d.down(home)
-	d.rest()
-	d.wantWarnings("waits", "earlier-rules", "diverged")
+	d.wantText(d.waiting(id), "volume data is on")
 	d.checkReplay(len(d.log) / 2)
 }
 
@@ -266,16 +261,14 @@ func TestFirstReplicaFindsItsVolume(t *testing.T) {
 	d.wantText(d.waiting(id), "volume data is on n2")
 	d.back(n2)
 	d.rest()
-	// A second service with the volume runs beside the first, unless it is pinned elsewhere.
+	// A second service with the volume runs beside the first, unless it may have a copy of its own.
 	for _, service := range []string{id, d.database("cron", 1)} {
 		if _, n := d.only(service); n != n2 {
 			t.Fatalf("a replica isn't on n2:\n%s", d.dump())
 		}
 	}
-	task, _ := d.only(d.database("other", 1, constrained("node.name==n3")))
+	task, _ := d.only(d.database("other", 1, constrained("node.name==n3"), onMissing(spec.MissingVolumeEmpty)))
 	d.wantText(d.s.VolumeNote(task.ID), "another service uses the copy on n2")
-	d.wantWarnings("and a second copy on n3")
-	d.change(task.Service, onMissing(spec.MissingVolumeWait))
 	d.wantWarnings()
 }
 
@@ -304,8 +297,10 @@ func TestScalingKeepsTheData(t *testing.T) {
 func TestRebalanceWithVolumes(t *testing.T) {
 	d := newDisks(t, 2)
 	d.down(d.named("n2"))
-	db, web := d.database("db", 2, perSlot), d.database("web", 2)
+	db, wiki := d.database("db", 2, perSlot), d.database("wiki", 2, func(sp *spec.ServiceSpec) { sp.Task.Mounts[0].Source = "pages" })
+	web := d.database("web", 2, onMissing(spec.MissingVolumeEmpty))
 	d.back(d.named("n2"))
+	d.wantText(d.s.Unmoved(wiki), "stay with their data")
 	wantErr(t, d.apply(Command{UpdateService: &UpdateService{Ref: db, Rebalance: true}}).Err, ErrInvalid, "shoal volume move")
 	d.must(Command{UpdateService: &UpdateService{Ref: web, Rebalance: true}})
 	d.rest()

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -52,10 +51,10 @@ func (vs *volumes) written(vol *volume) *volumeCopy {
 	return nil
 }
 
-// readsVolume reports whether a task's template mounts a named volume read-only.
+// readsVolume reports whether a task's template mounts a volume or a directory read-only.
 func readsVolume(t *task) bool {
 	return len(t.volumes.Names) > 0 &&
-		slices.ContainsFunc(t.Spec.Mounts, func(m spec.Mount) bool { return m.ReadOnly && m.Type == spec.MountVolume })
+		slices.ContainsFunc(t.Spec.Mounts, func(m spec.Mount) bool { return m.ReadOnly && m.Type != spec.MountTmpfs })
 }
 
 // astray returns the data that a reader should see, if its task has another copy.
@@ -64,7 +63,8 @@ func (vs *volumes) astray(v *service, t *task) (data, bool) {
 		return data{}, false
 	}
 	for _, d := range vs.allDataOf(v, t.Slot) {
-		if d.reads && !d.on(t.Node) && t.mounts(d.volume) && vs.activeMove(d.volume) == nil {
+		elsewhere := d.reads && !d.unwritten && !d.on(t.Node)
+		if elsewhere && t.mounts(d.volume) && vs.activeMove(d.volume) == nil {
 			return d, true
 		}
 	}
@@ -109,26 +109,20 @@ func (vs *volumes) readersAt(name, node string) (out []replica) {
 	return out
 }
 
-// readerWarning says that a task reads another copy than the one that is written. Its Kind is empty if it doesn't.
+// readerWarning says that a task reads another copy than the one that is written. Its Kind is empty if it doesn't, or if
+// its user has chosen that.
 func (vs *volumes) readerWarning(v *service, t *task) VolumeWarning {
 	d, ok := vs.astray(v, t)
-	if !ok {
+	if !ok || !d.binds || !v.waitsForData() {
 		return VolumeWarning{}
 	}
 	c := d.copies[0]
 	w := VolumeWarning{Kind: spec.VolumeReader, Volume: d.volume, Service: v.Spec.Name, Node: c.Node, Slot: t.Slot}
-	w.Message = fmt.Sprintf("reads the copy of volume %s on %s, but the data is written on %s",
-		d.volume, vs.env.nodeName(t.Node), vs.copyNode(c))
-	switch {
-	case !d.binds:
-		w.Hint = fmt.Sprintf("let all replicas of %s run on %s, and bring its volumes together with 'shoal volume move'",
-			v.Spec.Name, vs.copyNode(c))
-	case !v.waitsForData():
-		w.Hint = "run " + advice.WaitForData.For(v.Spec.Name)
-	case t.volumes.Stays:
+	w.Message = fmt.Sprintf("reads the copy of %s on %s, but the data is written on %s",
+		spec.DataName(d.volume), vs.env.nodeName(t.Node), vs.copyNode(c))
+	w.Hint = fmt.Sprintf("it returns to %s when that node can take it", vs.copyNode(c))
+	if t.volumes.Stays {
 		w.Hint = fmt.Sprintf("it goes to %s with its next update", vs.copyNode(c))
-	default:
-		w.Hint = fmt.Sprintf("it returns to %s when that node can take it", vs.copyNode(c))
 	}
 	return w
 }

@@ -76,6 +76,9 @@ func (vs *volumes) heldOn(node string) map[string]bool {
 
 // isNews reports whether the ledger has to change for a volume that a node has.
 func (vs *volumes) isNews(node string, index uint64, f FoundVolume, held map[string]bool) bool {
+	if spec.IsDirectory(f.Name) {
+		return vs.directoryIsNews(node, index, f)
+	}
 	if vs.moveAt(f.Name, node) != nil || spec.ValidateVolumeName(f.Name) != nil {
 		return false
 	}
@@ -99,6 +102,9 @@ func (vs *volumes) isNews(node string, index uint64, f FoundVolume, held map[str
 
 // isGone reports whether the ledger has to forget a copy that its node doesn't list.
 func (vs *volumes) isGone(node string, index uint64, name string, held map[string]bool) bool {
+	if spec.IsDirectory(name) {
+		return false
+	}
 	c := vs.copyOn(name, node)
 	return c != nil && c.Version <= index && !held[name] && vs.moveAt(name, node) == nil
 }
@@ -123,7 +129,9 @@ func (vs *volumes) report(c *ReportVolumes) Result {
 		if !vs.isNews(n.ID, c.Index, f, held) || !known && len(vs.byNode[n.ID]) >= MaxNodeVolumes {
 			continue
 		}
-		if f.Lost {
+		if spec.IsDirectory(f.Name) {
+			vs.noteDirectory(f, n)
+		} else if f.Lost {
 			vs.noteLost(f.Name, n)
 		} else {
 			if vs.outdatesBackup(f.Name, n.ID, c.Index) {

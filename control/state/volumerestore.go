@@ -86,7 +86,8 @@ func (v *volume) forgetBackups() {
 	}
 }
 
-// giveUp forgets the copy of a node that is down or removed. Its replicas then start without that data.
+// giveUp forgets the copy of a node that is down or removed, or any node's directory. Its replicas then start without
+// that data.
 func (vs *volumes) giveUp(name, ref string) Result {
 	vol := vs.byName[name]
 	if vol == nil {
@@ -95,9 +96,14 @@ func (vs *volumes) giveUp(name, ref string) Result {
 	var copies []*volumeCopy
 	for _, node := range slices.Sorted(maps.Keys(vol.copies)) {
 		c, n := vol.copies[node], vs.env.nodeWithID(node)
-		if (node == ref || strings.EqualFold(vs.copyNode(c), ref)) && (n == nil || n.Status == spec.NodeDown) {
+		named := node == ref || strings.EqualFold(vs.copyNode(c), ref)
+		gone := n == nil || n.Status == spec.NodeDown
+		if named && (gone || spec.IsDirectory(name)) {
 			copies = append(copies, c)
 		}
+	}
+	if len(copies) == 0 && spec.IsDirectory(name) {
+		return Result{Err: failf(ErrInvalid, "no replica has written to directory %s on %.80s: see 'shoal svc ps'", name, ref)}
 	}
 	if len(copies) == 0 {
 		return Result{Err: failf(ErrInvalid, "no node %.80s that is down or removed has volume %s: "+

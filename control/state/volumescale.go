@@ -18,6 +18,9 @@ func (p *planner) keeper(sv *servicePlan) int {
 	if v.Spec.Replicas == 0 || v.isCanary {
 		return -1
 	}
+	if i := slices.IndexFunc(p.slots, func(sp slotPlan) bool { return len(v.inheritance(sp.slot)) > 0 }); i >= 0 {
+		return i
+	}
 	for _, u := range v.VolumeUses(1) {
 		vol := p.s.volumes.byName[u.Name]
 		if vol == nil || !u.Writes {
@@ -37,7 +40,7 @@ func (p *planner) keeper(sv *servicePlan) int {
 			return best
 		}
 	}
-	if v.OwnsFiles() { // the ledger has no directories of nodes, and new slots get the next numbers
+	if v.OwnsFiles() { // the ledger has no source that changes with the node, and new slots get the next numbers
 		return 0
 	}
 	return -1

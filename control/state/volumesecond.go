@@ -4,13 +4,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// A second writer mounts a volume that another service has written to. A job goes to that data or waits, and so does a
-// replica with an explicit --on-missing-volume wait. Any other replica only prefers the node, because unrelated services
-// can have volumes of one name. The copy that it then begins elsewhere never outranks the first.
+// A second writer mounts a volume that another service has written to. It goes to that data or waits: see volumebind.go.
+// With --on-missing-volume empty it may begin a copy elsewhere, which never outranks the first.
 
 func (vs *volumes) knowsSecondWriters() bool { return vs.env.Level() >= spec.LevelRules }
 
@@ -102,27 +100,17 @@ func (vs *volumes) demoteJobCopies() {
 	}
 }
 
-// secondWarning names a second copy and the first one. Its Kind is empty if the copy's writers have chosen to keep it.
+// secondWarning names a second copy that no service writes to. Its Kind is empty for other ones.
 func (vs *volumes) secondWarning(vol *volume, c *volumeCopy) VolumeWarning {
-	first, owners := vol.first(), vs.owners(vol, c, nil)
-	open := slices.IndexFunc(owners, func(name string) bool { return vs.env.serviceNamed(name).Spec.OnMissingVolume == "" })
-	if first == nil || len(owners) > 0 && open < 0 {
+	first := vol.first()
+	if first == nil || len(vs.owners(vol, c, nil)) > 0 {
 		return VolumeWarning{}
 	}
 	name := vs.copyNode(c)
 	w := VolumeWarning{Kind: spec.VolumeUnused, Volume: vol.name, Node: c.Node, Hint: lookAndRemove(name, vol.name)}
 	w.Message = fmt.Sprintf("volume %s has its data on %s, and a second copy on %s, which began empty", vol.name, vs.copyNode(first), name)
-	switch {
-	case first.Lost || !isReady(vs.env.nodeWithID(first.Node)):
+	if first.Lost || !isReady(vs.env.nodeWithID(first.Node)) {
 		w.Hint = keepHint(vs.copyNode(first))
-	case open >= 0:
-		w.Kind, w.Service = spec.VolumeDiverged, owners[open]
-		w.Message += ": service " + w.Service + " writes to the second"
-		w.Hint = "if it is meant to have its own data, run " + advice.KeepSecondCopy.For(w.Service)
-		if vs.env.hostsAll(vs.env.serviceNamed(w.Service), first.Node) {
-			w.Hint += fmt.Sprintf("; else scale it to 0, run %s, and scale it up when %s can take it",
-				advice.RemoveNewCopy.For(name, vol.name), vs.copyNode(first))
-		}
 	}
 	return w
 }

@@ -57,9 +57,16 @@ func (vs *volumes) usesOf(t *task) []spec.VolumeUse {
 	if v == nil {
 		return t.Spec.VolumeUses()
 	}
-	then := v.Service
-	then.Spec.Task = *t.Spec
-	return then.VolumeUses(t.Slot)
+	if v.storage == nil {
+		then := v.Service
+		then.Spec.Task = *t.Spec
+		return then.VolumeUses(t.Slot)
+	}
+	uses := v.namedUses(t.Spec, t.Slot)
+	for _, name := range v.keptBy(t) {
+		uses = append(uses, spec.VolumeUse{Name: name, Writes: true, Own: !v.Spec.Global()})
+	}
+	return uses
 }
 
 // writes reports whether a task's own template writes to a volume.
@@ -69,7 +76,7 @@ func (vs *volumes) writes(t *task, name string) bool {
 
 // claim notes that a task's node will create those of its volumes that it lacks.
 func (vs *volumes) claim(t *task) {
-	if !vs.tracked() || len(t.Spec.Mounts) == 0 {
+	if !vs.tracked() || len(t.Spec.Mounts)+len(t.Inherited) == 0 {
 		return
 	}
 	t.volumes = taskVolumes{}
@@ -86,6 +93,7 @@ func (vs *volumes) release(t *task) {
 			vs.ensure(name, t.Node, vs.env.Index())
 		}
 	}
+	vs.dropUnused(t.Node, t.volumes.Names)
 }
 
 // hasRun reports whether a status shows that the task's program was started.
@@ -99,8 +107,13 @@ func (vs *volumes) open(t *task) {
 		return
 	}
 	t.volumes.Opened = true
+	vs.openUses(t, vs.usesOf(t))
+}
+
+// openUses is open for some of a task's volumes.
+func (vs *volumes) openUses(t *task, uses []spec.VolumeUse) {
 	v := vs.env.serviceOf(t)
-	for _, u := range vs.usesOf(t) {
+	for _, u := range uses {
 		if !u.Writes || !t.mounts(u.Name) {
 			continue
 		}
@@ -150,7 +163,7 @@ func (vs *volumes) noteLack(v *service, t *task, u spec.VolumeUse, vol *volume, 
 	if c.Empty {
 		what = "a new copy"
 	}
-	message := fmt.Sprintf("started on %s of volume %s: the newer data is on %s", what, u.Name, vs.copyNode(had))
+	message := fmt.Sprintf("started on %s of %s: the newer data is on %s", what, spec.DataName(u.Name), vs.copyNode(had))
 	if had.Lost {
 		message = fmt.Sprintf("started on %s of volume %s: %s has lost the one with its data", what, u.Name, vs.copyNode(had))
 	}
@@ -158,7 +171,7 @@ func (vs *volumes) noteLack(v *service, t *task, u spec.VolumeUse, vol *volume, 
 		had.LeftBy = v.Spec.Name
 		vol.rehome(had.Node, "", func(service string) bool { return vs.env.serviceNamed(service) == nil })
 	} else {
-		message = fmt.Sprintf("started on %s of volume %s: another service uses the copy on %s", what, u.Name, vs.copyNode(had))
+		message = fmt.Sprintf("started on %s of %s: another service uses the copy on %s", what, spec.DataName(u.Name), vs.copyNode(had))
 	}
 	vs.setLack(v, t, lack{u.Name, had.Node, message})
 }

@@ -195,6 +195,10 @@ func (w *writers) wait(v *service, slot int, but *task, removed map[string]*serv
 	if l, ok := w.before(v, slot, but); ok {
 		return w.explain(l)
 	}
+	if t, node, files := w.rival(v, slot, removed); t != nil {
+		return cause.New(cause.WaitsForWriter, cause.Node, node, cause.Choices, unleasedChoices(node), cause.Detail,
+			fmt.Sprintf("%s may still write to %s on %s, which is down", t.Name, files, node))
+	}
 	if !v.Spec.Task.SingleWriter {
 		return spec.Cause{}
 	}

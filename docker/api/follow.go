@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"maps"
 	"strings"
 	"time"
@@ -9,9 +8,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalnet/shoal/api"
-	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -52,13 +48,4 @@ func (r *registries) namesTag(image string, before bool) bool {
 func replacesTasks(was, now spec.ServiceSpec) bool {
 	was.Task.RegistryAuth = now.Task.RegistryAuth
 	return was.ForceUpdate != now.ForceUpdate || !proto.Equal(api.TaskSpec(was.Task), api.TaskSpec(now.Task))
-}
-
-// volumeWarnings returns the warnings about a service's mounts that a VOLUME of its image covers.
-func volumeWarnings(ctx context.Context, c *client.Client, s *shoalv1.ServiceSpec) (out []string) {
-	warnings, _ := imagecheck.Volumes(ctx, c, s)
-	for _, w := range warnings {
-		out = append(out, w.String())
-	}
-	return out
 }

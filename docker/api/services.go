@@ -192,7 +192,7 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return serviceTaken(ctx, s.c, err, sp.Name)
 	}
-	warnings = slices.Concat(warnings, v.GetWarnings(), volumeWarnings(ctx, s.c, v.GetSpec()))
+	warnings = slices.Concat(warnings, v.GetWarnings())
 	return answer(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: v.Id, Warnings: warnings})
 }
 
@@ -227,7 +227,6 @@ func (s *Server) serviceUpdate(w http.ResponseWriter, r *http.Request) error {
 		if req.Spec, warnings, err = s.changed(r, v); err != nil {
 			return err
 		}
-		warnings = append(warnings, volumeWarnings(ctx, s.c, req.GetSpec())...)
 	default:
 		return status(http.StatusBadRequest, "unrecognized rollback option %s", back)
 	}

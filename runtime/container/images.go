@@ -104,6 +104,7 @@ func (e *Executor) prepare(ctx context.Context, t runtime.Task, progress func(st
 	if err := cfg.apply(&s); err != nil {
 		return s, cause.Errorf(cause.NoImage, "image %s: %w", shown(s.Image), err)
 	}
+	s.Mounts = taskvolumes.Mounts(t, slices.Collect(maps.Keys(cfg.Config.Volumes)), e.cfg.Volumes)
 	if s.Init {
 		s.Command = append(append([]string{initPath, initWord, "--"}, s.Entrypoint...), s.Command...)
 		s.Entrypoint = nil
@@ -232,7 +233,6 @@ func (c *imageConf) apply(s *spec.TaskSpec) error {
 		}
 	}
 	slices.Sort(s.Expose)
-	taskvolumes.AddFromImage(s, slices.Collect(maps.Keys(ic.Volumes)))
 	if h := ic.Healthcheck; h != nil && len(h.Test) > 0 {
 		s.Health = health(s.Health, h.Test, h.Interval, h.Timeout, h.StartPeriod, h.StartInterval, h.Retries)
 	}

@@ -3,12 +3,12 @@ package container
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/shoalnet/shoal/internal/feature/volumes/taskvolumes"
 	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
@@ -103,21 +103,6 @@ func TestCover(t *testing.T) {
 	}
 }
 
-// TestImageVolumes: a volume of the image at the user's own mount is not made, however its path
-// is written.
-func TestImageVolumes(t *testing.T) {
-	c := &imageConf{}
-	c.Config.Cmd = []string{"true"}
-	c.Config.Volumes = map[string]struct{}{"/var/lib/db/": {}, "/srv//www": {}, "/other": {}}
-	s := &spec.TaskSpec{Container: spec.Container{Mounts: []spec.Mount{{Type: spec.MountVolume, Source: "pg", Target: "/var/lib/db"}, {Type: spec.MountVolume, Source: "www", Target: "/srv/www/"}}}}
-	if err := c.apply(s); err != nil {
-		t.Fatal(err)
-	}
-	if len(s.Mounts) != 3 || !slices.ContainsFunc(s.Mounts, func(m spec.Mount) bool { return m.Target == "/other" && m.Source == "" }) {
-		t.Errorf("%+v", s.Mounts)
-	}
-}
-
 func TestAMissingSourceBlamesNoImage(t *testing.T) {
 	e := &Executor{cfg: Config{Node: "node2"}}
 	err := e.cantStart("api:1", e.bind(&place{}, spec.Mount{Source: filepath.Join(t.TempDir(), "missing")}))
@@ -127,16 +112,12 @@ func TestAMissingSourceBlamesNoImage(t *testing.T) {
 }
 
 func TestSecretTakesThePlaceOfAnImageVolume(t *testing.T) {
-	c := &imageConf{}
-	c.Config.Cmd = []string{"true"}
-	c.Config.Volumes = map[string]struct{}{"/etc/tls.key": {}, "/site.conf/": {}, "/var/run/secrets/pw": {}}
+	volumes := []string{"/etc/tls.key", "/site.conf/", "/var/run/secrets/pw"}
 	b := runtime.Box{Blobs: "/blobs"}
 	b.Spec.Image = "web:1"
 	b.Spec.Secrets = []spec.BlobRef{{Name: "key", Target: "/etc/tls.key"}, {Name: "pw", Target: "pw"}}
 	b.Spec.Configs = []spec.BlobRef{{Name: "site", Target: "site.conf"}}
-	if err := c.apply(&b.Spec); err != nil {
-		t.Fatal(err)
-	}
+	b.Spec.Mounts = taskvolumes.Mounts(b.Task, volumes, nil)
 	if len(b.Spec.Mounts) != 1 {
 		t.Errorf("want only the volume behind a link, got %+v", b.Spec.Mounts)
 	}

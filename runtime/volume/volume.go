@@ -126,13 +126,23 @@ func (s *Store) tell(action string, v Volume) {
 
 // Keep has an anonymous volume outlast its task.
 func (s *Store) Keep(name string) error {
+	return s.changeAnonymous(name, func(v *Volume) { v.Kept, v.Task = true, "" })
+}
+
+// Bequeath makes an anonymous volume an ordinary one with these labels, so that later tasks can mount it by its name.
+func (s *Store) Bequeath(name string, labels map[string]string) error {
+	return s.changeAnonymous(name, func(v *Volume) { v.Anonymous, v.Kept, v.Task, v.Labels = false, false, "", labels })
+}
+
+// changeAnonymous changes the record of a volume, if that is anonymous.
+func (s *Store) changeAnonymous(name string, change func(*Volume)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	v, err := s.get(name)
 	if err != nil || !v.Anonymous {
 		return err
 	}
-	v.Kept, v.Task = true, ""
+	change(&v)
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err

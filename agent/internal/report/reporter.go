@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math"
 	goruntime "runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -56,6 +57,7 @@ type Config struct {
 type Tasks interface {
 	Known() bool
 	Statuses() map[string]spec.TaskStatus
+	Storage() map[string][]spec.Storage
 }
 
 // Node is the running node that reports describe.
@@ -85,13 +87,14 @@ type Reporter struct {
 
 	mu       sync.Mutex
 	acked    map[string]spec.TaskStatus
-	halting  bool               // the machine goes down
-	began    time.Time          // when the node started
-	answered time.Time          // when a manager last answered, or the node started
-	follows  uint64             // index of the newest assignment that the kernel follows
-	rest     time.Duration      // for which the leader's next message may take
-	asked    time.Time          // since when a report waits for its answer; zero: none does
-	withdraw context.CancelFunc // ends the last report
+	stored   map[string][]spec.Storage // that the leader has acknowledged
+	halting  bool                      // the machine goes down
+	began    time.Time                 // when the node started
+	answered time.Time                 // when a manager last answered, or the node started
+	follows  uint64                    // index of the newest assignment that the kernel follows
+	rest     time.Duration             // for which the leader's next message may take
+	asked    time.Time                 // since when a report waits for its answer; zero: none does
+	withdraw context.CancelFunc        // ends the last report
 	pace     pace
 
 	last *shoalv1.ReportRequest // that the leader has acknowledged; only Run uses it
@@ -129,7 +132,7 @@ func (r *Reporter) Wake() { wake.Up(r.wake) }
 // Resend has every task's status sent again: a new leader may not have what the last one was told.
 func (r *Reporter) Resend() {
 	r.mu.Lock()
-	r.acked = map[string]spec.TaskStatus{}
+	r.acked, r.stored = map[string]spec.TaskStatus{}, nil
 	r.mu.Unlock()
 	r.Wake()
 }
@@ -191,6 +194,7 @@ func (r *Reporter) report(ctx context.Context, node Node, wanted bool) error {
 	req, examined := r.describe(), node.Examined()
 	req.TasksKnown = node.Tasks.Known() // before: what it says is in what follows
 	sent := node.Tasks.Statuses()
+	storage := node.Tasks.Storage() // after the statuses: the managers know a task's mounts when they hear of its start
 	failed := node.Failed()
 	r.mu.Lock()
 	a := r.cfg.Assignment()
@@ -198,6 +202,10 @@ func (r *Reporter) report(ctx context.Context, node Node, wanted bool) error {
 	// Who sends requests to a node that is ready finds its published ports there.
 	req.Wiring = r.follows == 0 && time.Since(r.began) < wireWait
 	r.keepNews(sent, a)
+	if a.ClusterLevel() < levels.V1_2 {
+		storage = nil
+	}
+	req.Storage = storageNews(storage, r.stored)
 	r.mu.Unlock()
 	req.Faults = faultsOf(a, failed)
 	for id, st := range sent {
@@ -224,7 +232,19 @@ func (r *Reporter) report(ctx context.Context, node Node, wanted bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.Copy(r.acked, sent)
+	r.stored = storage
 	return nil
+}
+
+// storageNews returns the storage of the tasks that differs from what the leader has.
+func storageNews(now, acked map[string][]spec.Storage) map[string]*shoalv1.TaskStorage {
+	out := map[string]*shoalv1.TaskStorage{}
+	for id, found := range now {
+		if had, ok := acked[id]; !ok || !slices.Equal(had, found) {
+			out[id] = &shoalv1.TaskStorage{Mounts: api.Storage(found)}
+		}
+	}
+	return out
 }
 
 // describe returns a report with the facts about the machine.

@@ -34,6 +34,7 @@ type noTasks struct{}
 
 func (noTasks) Known() bool                          { return true }
 func (noTasks) Statuses() map[string]spec.TaskStatus { return map[string]spec.TaskStatus{} }
+func (noTasks) Storage() map[string][]spec.Storage   { return nil }
 
 func TestRestingNodeReportsOnlyNews(t *testing.T) {
 	bubbletest.Run(t, func(t *testing.T) {

@@ -104,7 +104,7 @@ func (m *Tasks) adopt(ctx context.Context, known []spec.Task) error {
 		}
 		if i := slices.IndexFunc(known, func(k spec.Task) bool { return k.ID == t.ID && k.Run >= t.Run }); i >= 0 {
 			t.Desired, t.Attachments, t.Ports, t.Name, t.Stopping = known[i].Desired, known[i].Attachments, known[i].Ports, known[i].Name, known[i].Stopping
-			t.Unready = known[i].Unready
+			t.Unready, t.KeepsVolumes = known[i].Unready, known[i].KeepsVolumes
 		}
 		if st.Inferred {
 			st.Cause = cause.New(cause.NodeRestarted)

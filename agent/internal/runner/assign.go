@@ -57,6 +57,7 @@ func (r *runner) heed(t spec.Task) bool {
 		r.recordChanges(t)
 	}
 	r.task.Desired, r.task.Status, r.task.Stopping = t.Desired, t.Status, t.Stopping
+	r.task.KeepsVolumes = t.KeepsVolumes
 	if r.next = nil; t.Run > r.task.Run {
 		// The run that ends keeps what it has.
 		r.next = &t

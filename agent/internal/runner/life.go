@@ -82,6 +82,7 @@ func (r *runner) live(ctx context.Context, found *runtime.Status) error {
 		}
 		r.state(spec.TaskPreparing, noCause)
 	case found.State == runtime.Exited:
+		r.reexamine(ctx)
 		if r.again(*found) {
 			return errAgain
 		}

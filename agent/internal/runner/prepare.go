@@ -31,6 +31,7 @@ func (r *runner) prepare(
 	var made runtime.Sandbox
 	if found != nil {
 		made = found.Sandbox
+		r.reexamine(ctx)
 	} else if made, err = r.create(ctx, &t, shared); err != nil {
 		return t, sb, err
 	}
@@ -84,12 +85,16 @@ func (r *runner) askedSpec(t spec.Task) (spec.TaskSpec, error) {
 // image.
 func (r *runner) create(ctx context.Context, t *spec.Task, shared *runner) (runtime.Sandbox, error) {
 	rt := runtime.Task{ID: t.ID, Name: t.Name, Netns: r.netns(*t), Spec: t.Spec, Executor: runtime.ExecutorOf(t.Spec),
-		Hostname: hostname(*t), Keep: t.Service == "" && !t.Spec.AutoRemove}
+		Hostname: hostname(*t), Keep: t.Service == "" && !t.Spec.AutoRemove,
+		KeepsVolumes: t.KeepsVolumes, Inherited: t.Inherited}
 	rt.Rows, rt.Cols = terminalSize(*t)
 	err := r.fetch(ctx, &rt)
 	if err == nil {
 		t.Spec = rt.Spec
 		r.set(func() { r.task.Spec = rt.Spec })
+		err = r.examine(ctx, false) // now, so that the successor of a task that can't be created gets no further volumes
+	}
+	if err == nil {
 		rt.Files, err = r.files(ctx, *t)
 	}
 	if err != nil {

@@ -37,6 +37,7 @@ type runner struct {
 	lingers    bool   // it took connections until it was told to stop
 	probed     bool   // the paths to other nodes are known; only tell uses it
 	fit        fitness
+	storage    examined
 	backend    backendState  // of an attached container
 	heard      bool          // who ran it in the foreground knows of its end, or is gone
 	fell       bool          // its program ended by itself

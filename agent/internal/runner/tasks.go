@@ -115,6 +115,9 @@ type Config struct {
 
 	Leases Leases // needed only for single writers
 
+	// Storage returns what a replica has at its mounts, and keeps the volumes that its successors inherit. It may be nil.
+	Storage func(context.Context, spec.Task) ([]spec.Storage, error)
+
 	Journal *journal.Journal // may be nil
 	Log     *slog.Logger
 }

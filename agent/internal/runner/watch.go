@@ -29,6 +29,7 @@ func (r *runner) watch(ctx context.Context, look func(context.Context)) error {
 		if err != nil {
 			return err
 		}
+		r.reexamine(ctx)
 		if st.State == runtime.Exited {
 			r.withdraw()
 			again := r.again(st)

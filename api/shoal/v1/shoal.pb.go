@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302, 0}
 }
 
 type Network struct {
@@ -2286,6 +2286,7 @@ type ServiceSpec struct {
 	ScheduleOverlap    string                 `protobuf:"bytes,172,opt,name=schedule_overlap,json=scheduleOverlap,proto3" json:"schedule_overlap,omitempty"`          // wait (empty), skip or replace: what a time does while a run goes on
 	ScheduleMissed     string                 `protobuf:"bytes,173,opt,name=schedule_missed,json=scheduleMissed,proto3" json:"schedule_missed,omitempty"`             // run (empty) or skip: what follows a missed time
 	SchedulePaused     bool                   `protobuf:"varint,174,opt,name=schedule_paused,json=schedulePaused,proto3" json:"schedule_paused,omitempty"`            // its times get no runs
+	SharesFiles        bool                   `protobuf:"varint,200,opt,name=shares_files,json=sharesFiles,proto3" json:"shares_files,omitempty"`                     // --single-writer=false: several of its tasks may write to the same files
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -2589,6 +2590,13 @@ func (x *ServiceSpec) GetScheduleMissed() string {
 func (x *ServiceSpec) GetSchedulePaused() bool {
 	if x != nil {
 		return x.SchedulePaused
+	}
+	return false
+}
+
+func (x *ServiceSpec) GetSharesFiles() bool {
+	if x != nil {
+		return x.SharesFiles
 	}
 	return false
 }
@@ -4795,14 +4803,15 @@ type Service struct {
 	StableByDefault bool                   `protobuf:"varint,102,opt,name=stable_by_default,json=stableByDefault,proto3" json:"stable_by_default,omitempty"`
 	Misfits         []string               `protobuf:"bytes,160,rep,name=misfits,proto3" json:"misfits,omitempty"` // why its ports or chosen addresses don't fit the nodes' addresses; only in lists
 	Outside         *Outside               `protobuf:"bytes,120,opt,name=outside,proto3" json:"outside,omitempty"` // absent without backends; running and desired then count the backends
-	// earlier: it keeps the rules of a version before feature level 14. kept: a user has chosen that. Empty: current ones
+	// Only below feature level 30. earlier or kept: it has the rules of a version before level 14
 	Rules         string   `protobuf:"bytes,121,opt,name=rules,proto3" json:"rules,omitempty"`
-	Warnings      []string `protobuf:"bytes,122,rep,name=warnings,proto3" json:"warnings,omitempty"`                             // about the change, only in the answer of UpdateService
-	Runs          *Runs    `protobuf:"bytes,170,opt,name=runs,proto3" json:"runs,omitempty"`                                     // absent without a schedule. The leader tells the next three in lists
-	NextRunMs     int64    `protobuf:"varint,171,opt,name=next_run_ms,json=nextRunMs,proto3" json:"next_run_ms,omitempty"`       // 0: the job is paused
-	OverrunMs     int64    `protobuf:"varint,172,opt,name=overrun_ms,json=overrunMs,proto3" json:"overrun_ms,omitempty"`         // a time of the schedule that the present run has outlasted; 0: none
-	ScheduleZone  string   `protobuf:"bytes,173,opt,name=schedule_zone,json=scheduleZone,proto3" json:"schedule_zone,omitempty"` // the time zone in force
-	Restored      bool     `protobuf:"varint,174,opt,name=restored,proto3" json:"restored,omitempty"`                            // a rollback has restored this job, which has no run until it is changed or run
+	Warnings      []string `protobuf:"bytes,122,rep,name=warnings,proto3" json:"warnings,omitempty"`                              // about the change, only in the answer of UpdateService
+	Runs          *Runs    `protobuf:"bytes,170,opt,name=runs,proto3" json:"runs,omitempty"`                                      // absent without a schedule. The leader tells the next three in lists
+	NextRunMs     int64    `protobuf:"varint,171,opt,name=next_run_ms,json=nextRunMs,proto3" json:"next_run_ms,omitempty"`        // 0: the job is paused
+	OverrunMs     int64    `protobuf:"varint,172,opt,name=overrun_ms,json=overrunMs,proto3" json:"overrun_ms,omitempty"`          // a time of the schedule that the present run has outlasted; 0: none
+	ScheduleZone  string   `protobuf:"bytes,173,opt,name=schedule_zone,json=scheduleZone,proto3" json:"schedule_zone,omitempty"`  // the time zone in force
+	KeepsVolumes  bool     `protobuf:"varint,200,opt,name=keeps_volumes,json=keepsVolumes,proto3" json:"keeps_volumes,omitempty"` // its replicas inherit volumes without names
+	Restored      bool     `protobuf:"varint,174,opt,name=restored,proto3" json:"restored,omitempty"`                             // a rollback has restored this job, which has no run until it is changed or run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5059,6 +5068,13 @@ func (x *Service) GetScheduleZone() string {
 		return x.ScheduleZone
 	}
 	return ""
+}
+
+func (x *Service) GetKeepsVolumes() bool {
+	if x != nil {
+		return x.KeepsVolumes
+	}
+	return false
 }
 
 func (x *Service) GetRestored() bool {
@@ -5663,6 +5679,111 @@ func (x *Stopping) GetGraceNs() int64 {
 	return 0
 }
 
+// Storage is what a node has found at one mount of a replica.
+type Storage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`     // in the container
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`     // local, shared, plugin or none; empty with volume
+	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"` // the name that the node has given to a volume without one
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Storage) Reset() {
+	*x = Storage{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Storage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Storage) ProtoMessage() {}
+
+func (x *Storage) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Storage.ProtoReflect.Descriptor instead.
+func (*Storage) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *Storage) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Storage) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Storage) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+type TaskStorage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mounts        []*Storage             `protobuf:"bytes,1,rep,name=mounts,proto3" json:"mounts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskStorage) Reset() {
+	*x = TaskStorage{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskStorage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskStorage) ProtoMessage() {}
+
+func (x *TaskStorage) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskStorage.ProtoReflect.Descriptor instead.
+func (*TaskStorage) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *TaskStorage) GetMounts() []*Storage {
+	if x != nil {
+		return x.Mounts
+	}
+	return nil
+}
+
 type Task struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -5690,6 +5811,8 @@ type Task struct {
 	Finding        *Finding               `protobuf:"bytes,22,opt,name=finding,proto3" json:"finding,omitempty"`                                        // told by the leader: why its program misses connections
 	Docker         string                 `protobuf:"bytes,23,opt,name=docker,proto3" json:"docker,omitempty"`                                          // JSON: the container as a client of Docker's API posted it; empty: none did
 	ByWorker       bool                   `protobuf:"varint,170,opt,name=by_worker,json=byWorker,proto3" json:"by_worker,omitempty"`                    // its worker has made it
+	KeepsVolumes   bool                   `protobuf:"varint,200,opt,name=keeps_volumes,json=keepsVolumes,proto3" json:"keeps_volumes,omitempty"`        // its volumes without names outlast it, for its successors
+	Inherited      []*Storage             `protobuf:"bytes,201,rep,name=inherited,proto3" json:"inherited,omitempty"`                                   // such volumes of earlier tasks
 	Held           string                 `protobuf:"bytes,180,opt,name=held,proto3" json:"held,omitempty"`                                             // told by the leader: why the managers don't replace it yet, and when they will
 	AsksFirst      bool                   `protobuf:"varint,181,opt,name=asks_first,json=asksFirst,proto3" json:"asks_first,omitempty"`                 // its node starts the program only once the managers have stored the state starting
 	unknownFields  protoimpl.UnknownFields
@@ -5698,7 +5821,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5710,7 +5833,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5723,7 +5846,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Task) GetId() string {
@@ -5901,6 +6024,20 @@ func (x *Task) GetByWorker() bool {
 	return false
 }
 
+func (x *Task) GetKeepsVolumes() bool {
+	if x != nil {
+		return x.KeepsVolumes
+	}
+	return false
+}
+
+func (x *Task) GetInherited() []*Storage {
+	if x != nil {
+		return x.Inherited
+	}
+	return nil
+}
+
 func (x *Task) GetHeld() string {
 	if x != nil {
 		return x.Held
@@ -5928,7 +6065,7 @@ type CutOff struct {
 
 func (x *CutOff) Reset() {
 	*x = CutOff{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5940,7 +6077,7 @@ func (x *CutOff) String() string {
 func (*CutOff) ProtoMessage() {}
 
 func (x *CutOff) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5953,7 +6090,7 @@ func (x *CutOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOff.ProtoReflect.Descriptor instead.
 func (*CutOff) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CutOff) GetSinceMs() int64 {
@@ -6033,7 +6170,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6045,7 +6182,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6058,7 +6195,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -6365,7 +6502,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6377,7 +6514,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6390,7 +6527,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Cluster) GetId() string {
@@ -6464,7 +6601,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6476,7 +6613,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6489,7 +6626,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ClusterSettings) GetTaskHistory() int64 {
@@ -6542,7 +6679,7 @@ type ShowClusterRequest struct {
 
 func (x *ShowClusterRequest) Reset() {
 	*x = ShowClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6554,7 +6691,7 @@ func (x *ShowClusterRequest) String() string {
 func (*ShowClusterRequest) ProtoMessage() {}
 
 func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6567,7 +6704,7 @@ func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterRequest.ProtoReflect.Descriptor instead.
 func (*ShowClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
 }
 
 type ShowClusterResponse struct {
@@ -6587,7 +6724,7 @@ type ShowClusterResponse struct {
 
 func (x *ShowClusterResponse) Reset() {
 	*x = ShowClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6599,7 +6736,7 @@ func (x *ShowClusterResponse) String() string {
 func (*ShowClusterResponse) ProtoMessage() {}
 
 func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6612,7 +6749,7 @@ func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterResponse.ProtoReflect.Descriptor instead.
 func (*ShowClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ShowClusterResponse) GetCluster() *Cluster {
@@ -6687,7 +6824,7 @@ type SetAutolockRequest struct {
 
 func (x *SetAutolockRequest) Reset() {
 	*x = SetAutolockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6699,7 +6836,7 @@ func (x *SetAutolockRequest) String() string {
 func (*SetAutolockRequest) ProtoMessage() {}
 
 func (x *SetAutolockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6712,7 +6849,7 @@ func (x *SetAutolockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutolockRequest.ProtoReflect.Descriptor instead.
 func (*SetAutolockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SetAutolockRequest) GetOn() bool {
@@ -6731,7 +6868,7 @@ type SetAutolockResponse struct {
 
 func (x *SetAutolockResponse) Reset() {
 	*x = SetAutolockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6743,7 +6880,7 @@ func (x *SetAutolockResponse) String() string {
 func (*SetAutolockResponse) ProtoMessage() {}
 
 func (x *SetAutolockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6756,7 +6893,7 @@ func (x *SetAutolockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutolockResponse.ProtoReflect.Descriptor instead.
 func (*SetAutolockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SetAutolockResponse) GetKey() string {
@@ -6779,7 +6916,7 @@ type UpdateClusterRequest struct {
 
 func (x *UpdateClusterRequest) Reset() {
 	*x = UpdateClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6791,7 +6928,7 @@ func (x *UpdateClusterRequest) String() string {
 func (*UpdateClusterRequest) ProtoMessage() {}
 
 func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6804,7 +6941,7 @@ func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpdateClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *UpdateClusterRequest) GetSettings() *ClusterSettings {
@@ -6850,7 +6987,7 @@ type UpdateClusterResponse struct {
 
 func (x *UpdateClusterResponse) Reset() {
 	*x = UpdateClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6862,7 +6999,7 @@ func (x *UpdateClusterResponse) String() string {
 func (*UpdateClusterResponse) ProtoMessage() {}
 
 func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6875,7 +7012,7 @@ func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpdateClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
 }
 
 // ChangeOwnTaskRequest names a task of the caller's node by its whole ID.
@@ -6898,7 +7035,7 @@ type ChangeOwnTaskRequest struct {
 
 func (x *ChangeOwnTaskRequest) Reset() {
 	*x = ChangeOwnTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6910,7 +7047,7 @@ func (x *ChangeOwnTaskRequest) String() string {
 func (*ChangeOwnTaskRequest) ProtoMessage() {}
 
 func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6923,7 +7060,7 @@ func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ChangeOwnTaskRequest) GetNode() string {
@@ -7058,7 +7195,7 @@ type ChangeOwnTaskResponse struct {
 
 func (x *ChangeOwnTaskResponse) Reset() {
 	*x = ChangeOwnTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7070,7 +7207,7 @@ func (x *ChangeOwnTaskResponse) String() string {
 func (*ChangeOwnTaskResponse) ProtoMessage() {}
 
 func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7083,7 +7220,7 @@ func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ChangeOwnTaskResponse) GetTask() *Task {
@@ -7107,7 +7244,7 @@ type ChangeOwnNetworkRequest struct {
 
 func (x *ChangeOwnNetworkRequest) Reset() {
 	*x = ChangeOwnNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7119,7 +7256,7 @@ func (x *ChangeOwnNetworkRequest) String() string {
 func (*ChangeOwnNetworkRequest) ProtoMessage() {}
 
 func (x *ChangeOwnNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7132,7 +7269,7 @@ func (x *ChangeOwnNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOwnNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ChangeOwnNetworkRequest) GetNode() string {
@@ -7192,7 +7329,7 @@ type ChangeOwnNetworkResponse struct {
 
 func (x *ChangeOwnNetworkResponse) Reset() {
 	*x = ChangeOwnNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7204,7 +7341,7 @@ func (x *ChangeOwnNetworkResponse) String() string {
 func (*ChangeOwnNetworkResponse) ProtoMessage() {}
 
 func (x *ChangeOwnNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7217,7 +7354,7 @@ func (x *ChangeOwnNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOwnNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ChangeOwnNetworkResponse) GetNetwork() *Network {
@@ -7237,7 +7374,7 @@ type ListOwnNetworksRequest struct {
 
 func (x *ListOwnNetworksRequest) Reset() {
 	*x = ListOwnNetworksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7249,7 +7386,7 @@ func (x *ListOwnNetworksRequest) String() string {
 func (*ListOwnNetworksRequest) ProtoMessage() {}
 
 func (x *ListOwnNetworksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7262,7 +7399,7 @@ func (x *ListOwnNetworksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOwnNetworksRequest.ProtoReflect.Descriptor instead.
 func (*ListOwnNetworksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ListOwnNetworksRequest) GetNode() string {
@@ -7288,7 +7425,7 @@ type ListOwnNetworksResponse struct {
 
 func (x *ListOwnNetworksResponse) Reset() {
 	*x = ListOwnNetworksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7300,7 +7437,7 @@ func (x *ListOwnNetworksResponse) String() string {
 func (*ListOwnNetworksResponse) ProtoMessage() {}
 
 func (x *ListOwnNetworksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7313,7 +7450,7 @@ func (x *ListOwnNetworksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOwnNetworksResponse.ProtoReflect.Descriptor instead.
 func (*ListOwnNetworksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ListOwnNetworksResponse) GetNetworks() []*Network {
@@ -7335,7 +7472,7 @@ type AskedNetwork struct {
 
 func (x *AskedNetwork) Reset() {
 	*x = AskedNetwork{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7347,7 +7484,7 @@ func (x *AskedNetwork) String() string {
 func (*AskedNetwork) ProtoMessage() {}
 
 func (x *AskedNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7360,7 +7497,7 @@ func (x *AskedNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskedNetwork.ProtoReflect.Descriptor instead.
 func (*AskedNetwork) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AskedNetwork) GetAttachable() bool {
@@ -7400,7 +7537,7 @@ type RemoteChange struct {
 
 func (x *RemoteChange) Reset() {
 	*x = RemoteChange{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7412,7 +7549,7 @@ func (x *RemoteChange) String() string {
 func (*RemoteChange) ProtoMessage() {}
 
 func (x *RemoteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7425,7 +7562,7 @@ func (x *RemoteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoteChange.ProtoReflect.Descriptor instead.
 func (*RemoteChange) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RemoteChange) GetTask() string {
@@ -7486,7 +7623,7 @@ type NoteRemoteChangeRequest struct {
 
 func (x *NoteRemoteChangeRequest) Reset() {
 	*x = NoteRemoteChangeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7498,7 +7635,7 @@ func (x *NoteRemoteChangeRequest) String() string {
 func (*NoteRemoteChangeRequest) ProtoMessage() {}
 
 func (x *NoteRemoteChangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7511,7 +7648,7 @@ func (x *NoteRemoteChangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRemoteChangeRequest.ProtoReflect.Descriptor instead.
 func (*NoteRemoteChangeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *NoteRemoteChangeRequest) GetChange() *RemoteChange {
@@ -7529,7 +7666,7 @@ type NoteRemoteChangeResponse struct {
 
 func (x *NoteRemoteChangeResponse) Reset() {
 	*x = NoteRemoteChangeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7541,7 +7678,7 @@ func (x *NoteRemoteChangeResponse) String() string {
 func (*NoteRemoteChangeResponse) ProtoMessage() {}
 
 func (x *NoteRemoteChangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7554,7 +7691,7 @@ func (x *NoteRemoteChangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRemoteChangeResponse.ProtoReflect.Descriptor instead.
 func (*NoteRemoteChangeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
 }
 
 // User is somebody who works from another machine (spec.User).
@@ -7579,7 +7716,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7591,7 +7728,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7604,7 +7741,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *User) GetId() string {
@@ -7695,7 +7832,7 @@ type CredentialRequest struct {
 
 func (x *CredentialRequest) Reset() {
 	*x = CredentialRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7707,7 +7844,7 @@ func (x *CredentialRequest) String() string {
 func (*CredentialRequest) ProtoMessage() {}
 
 func (x *CredentialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7720,7 +7857,7 @@ func (x *CredentialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CredentialRequest.ProtoReflect.Descriptor instead.
 func (*CredentialRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *CredentialRequest) GetCsr() []byte {
@@ -7751,7 +7888,7 @@ type UserKey struct {
 
 func (x *UserKey) Reset() {
 	*x = UserKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7763,7 +7900,7 @@ func (x *UserKey) String() string {
 func (*UserKey) ProtoMessage() {}
 
 func (x *UserKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7776,7 +7913,7 @@ func (x *UserKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserKey.ProtoReflect.Descriptor instead.
 func (*UserKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *UserKey) GetId() string {
@@ -7825,7 +7962,7 @@ type CreateUserRequest struct {
 
 func (x *CreateUserRequest) Reset() {
 	*x = CreateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7837,7 +7974,7 @@ func (x *CreateUserRequest) String() string {
 func (*CreateUserRequest) ProtoMessage() {}
 
 func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7850,7 +7987,7 @@ func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserRequest.ProtoReflect.Descriptor instead.
 func (*CreateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CreateUserRequest) GetUser() *User {
@@ -7885,7 +8022,7 @@ type CreateUserResponse struct {
 
 func (x *CreateUserResponse) Reset() {
 	*x = CreateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7897,7 +8034,7 @@ func (x *CreateUserResponse) String() string {
 func (*CreateUserResponse) ProtoMessage() {}
 
 func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7910,7 +8047,7 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *CreateUserResponse) GetUser() *User {
@@ -7951,7 +8088,7 @@ type UpdateUserRequest struct {
 
 func (x *UpdateUserRequest) Reset() {
 	*x = UpdateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7963,7 +8100,7 @@ func (x *UpdateUserRequest) String() string {
 func (*UpdateUserRequest) ProtoMessage() {}
 
 func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7976,7 +8113,7 @@ func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserRequest.ProtoReflect.Descriptor instead.
 func (*UpdateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *UpdateUserRequest) GetRef() string {
@@ -8053,7 +8190,7 @@ type UpdateUserResponse struct {
 
 func (x *UpdateUserResponse) Reset() {
 	*x = UpdateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8065,7 +8202,7 @@ func (x *UpdateUserResponse) String() string {
 func (*UpdateUserResponse) ProtoMessage() {}
 
 func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8078,7 +8215,7 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *UpdateUserResponse) GetUser() *User {
@@ -8111,7 +8248,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8123,7 +8260,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8136,7 +8273,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ListUsersRequest) GetRefs() []string {
@@ -8155,7 +8292,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8167,7 +8304,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8180,7 +8317,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -8199,7 +8336,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8211,7 +8348,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8224,7 +8361,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RemoveUserRequest) GetRef() string {
@@ -8242,7 +8379,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8254,7 +8391,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8267,7 +8404,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
 }
 
 type AcceptInvitationRequest struct {
@@ -8281,7 +8418,7 @@ type AcceptInvitationRequest struct {
 
 func (x *AcceptInvitationRequest) Reset() {
 	*x = AcceptInvitationRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8293,7 +8430,7 @@ func (x *AcceptInvitationRequest) String() string {
 func (*AcceptInvitationRequest) ProtoMessage() {}
 
 func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8306,7 +8443,7 @@ func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptInvitationRequest.ProtoReflect.Descriptor instead.
 func (*AcceptInvitationRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *AcceptInvitationRequest) GetSecret() string {
@@ -8340,7 +8477,7 @@ type RenewLoginRequest struct {
 
 func (x *RenewLoginRequest) Reset() {
 	*x = RenewLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8352,7 +8489,7 @@ func (x *RenewLoginRequest) String() string {
 func (*RenewLoginRequest) ProtoMessage() {}
 
 func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8365,7 +8502,7 @@ func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLoginRequest.ProtoReflect.Descriptor instead.
 func (*RenewLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *RenewLoginRequest) GetCsr() []byte {
@@ -8395,7 +8532,7 @@ type Login struct {
 
 func (x *Login) Reset() {
 	*x = Login{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8407,7 +8544,7 @@ func (x *Login) String() string {
 func (*Login) ProtoMessage() {}
 
 func (x *Login) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8420,7 +8557,7 @@ func (x *Login) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Login.ProtoReflect.Descriptor instead.
 func (*Login) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Login) GetUser() *User {
@@ -8459,7 +8596,7 @@ type ShowLoginRequest struct {
 
 func (x *ShowLoginRequest) Reset() {
 	*x = ShowLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8471,7 +8608,7 @@ func (x *ShowLoginRequest) String() string {
 func (*ShowLoginRequest) ProtoMessage() {}
 
 func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8484,7 +8621,7 @@ func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginRequest.ProtoReflect.Descriptor instead.
 func (*ShowLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
 }
 
 type ShowLoginResponse struct {
@@ -8496,7 +8633,7 @@ type ShowLoginResponse struct {
 
 func (x *ShowLoginResponse) Reset() {
 	*x = ShowLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8508,7 +8645,7 @@ func (x *ShowLoginResponse) String() string {
 func (*ShowLoginResponse) ProtoMessage() {}
 
 func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8521,7 +8658,7 @@ func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginResponse.ProtoReflect.Descriptor instead.
 func (*ShowLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ShowLoginResponse) GetUser() *User {
@@ -8539,7 +8676,7 @@ type ShowPageTokenRequest struct {
 
 func (x *ShowPageTokenRequest) Reset() {
 	*x = ShowPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8551,7 +8688,7 @@ func (x *ShowPageTokenRequest) String() string {
 func (*ShowPageTokenRequest) ProtoMessage() {}
 
 func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8564,7 +8701,7 @@ func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
 }
 
 type ShowPageTokenResponse struct {
@@ -8577,7 +8714,7 @@ type ShowPageTokenResponse struct {
 
 func (x *ShowPageTokenResponse) Reset() {
 	*x = ShowPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8589,7 +8726,7 @@ func (x *ShowPageTokenResponse) String() string {
 func (*ShowPageTokenResponse) ProtoMessage() {}
 
 func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8602,7 +8739,7 @@ func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ShowPageTokenResponse) GetToken() string {
@@ -8628,7 +8765,7 @@ type CheckPageTokenRequest struct {
 
 func (x *CheckPageTokenRequest) Reset() {
 	*x = CheckPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8640,7 +8777,7 @@ func (x *CheckPageTokenRequest) String() string {
 func (*CheckPageTokenRequest) ProtoMessage() {}
 
 func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8653,7 +8790,7 @@ func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CheckPageTokenRequest) GetToken() string {
@@ -8674,7 +8811,7 @@ type CheckPageTokenResponse struct {
 
 func (x *CheckPageTokenResponse) Reset() {
 	*x = CheckPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8686,7 +8823,7 @@ func (x *CheckPageTokenResponse) String() string {
 func (*CheckPageTokenResponse) ProtoMessage() {}
 
 func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8699,7 +8836,7 @@ func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *CheckPageTokenResponse) GetUser() *User {
@@ -8737,7 +8874,7 @@ type Actor struct {
 
 func (x *Actor) Reset() {
 	*x = Actor{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8749,7 +8886,7 @@ func (x *Actor) String() string {
 func (*Actor) ProtoMessage() {}
 
 func (x *Actor) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8762,7 +8899,7 @@ func (x *Actor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Actor.ProtoReflect.Descriptor instead.
 func (*Actor) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Actor) GetUser() string {
@@ -8821,7 +8958,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8833,7 +8970,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8846,7 +8983,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *AuditEntry) GetId() string {
@@ -8943,7 +9080,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8955,7 +9092,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8968,7 +9105,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListAuditRequest) GetSinceMs() int64 {
@@ -8994,7 +9131,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9006,7 +9143,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9019,7 +9156,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -9039,7 +9176,7 @@ type RecordAuditRequest struct {
 
 func (x *RecordAuditRequest) Reset() {
 	*x = RecordAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9051,7 +9188,7 @@ func (x *RecordAuditRequest) String() string {
 func (*RecordAuditRequest) ProtoMessage() {}
 
 func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9064,7 +9201,7 @@ func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditRequest.ProtoReflect.Descriptor instead.
 func (*RecordAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *RecordAuditRequest) GetNode() string {
@@ -9089,7 +9226,7 @@ type RecordAuditResponse struct {
 
 func (x *RecordAuditResponse) Reset() {
 	*x = RecordAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9101,7 +9238,7 @@ func (x *RecordAuditResponse) String() string {
 func (*RecordAuditResponse) ProtoMessage() {}
 
 func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9114,7 +9251,7 @@ func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditResponse.ProtoReflect.Descriptor instead.
 func (*RecordAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
 }
 
 // AuthorizeRequest has a call of the service Node that a user makes.
@@ -9130,7 +9267,7 @@ type AuthorizeRequest struct {
 
 func (x *AuthorizeRequest) Reset() {
 	*x = AuthorizeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9142,7 +9279,7 @@ func (x *AuthorizeRequest) String() string {
 func (*AuthorizeRequest) ProtoMessage() {}
 
 func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9155,7 +9292,7 @@ func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeRequest.ProtoReflect.Descriptor instead.
 func (*AuthorizeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *AuthorizeRequest) GetNode() string {
@@ -9198,7 +9335,7 @@ type AuthorizeResponse struct {
 
 func (x *AuthorizeResponse) Reset() {
 	*x = AuthorizeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9210,7 +9347,7 @@ func (x *AuthorizeResponse) String() string {
 func (*AuthorizeResponse) ProtoMessage() {}
 
 func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9223,7 +9360,7 @@ func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeResponse.ProtoReflect.Descriptor instead.
 func (*AuthorizeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *AuthorizeResponse) GetRole() string {
@@ -9267,7 +9404,7 @@ type ImageRights struct {
 
 func (x *ImageRights) Reset() {
 	*x = ImageRights{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9279,7 +9416,7 @@ func (x *ImageRights) String() string {
 func (*ImageRights) ProtoMessage() {}
 
 func (x *ImageRights) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9292,7 +9429,7 @@ func (x *ImageRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRights.ProtoReflect.Descriptor instead.
 func (*ImageRights) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ImageRights) GetStacks() []string {
@@ -9341,7 +9478,7 @@ type ReadViewRequest struct {
 
 func (x *ReadViewRequest) Reset() {
 	*x = ReadViewRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9353,7 +9490,7 @@ func (x *ReadViewRequest) String() string {
 func (*ReadViewRequest) ProtoMessage() {}
 
 func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9366,7 +9503,7 @@ func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewRequest.ProtoReflect.Descriptor instead.
 func (*ReadViewRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ReadViewRequest) GetNode() string {
@@ -9466,7 +9603,7 @@ type ReadViewResponse struct {
 
 func (x *ReadViewResponse) Reset() {
 	*x = ReadViewResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9478,7 +9615,7 @@ func (x *ReadViewResponse) String() string {
 func (*ReadViewResponse) ProtoMessage() {}
 
 func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9491,7 +9628,7 @@ func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewResponse.ProtoReflect.Descriptor instead.
 func (*ReadViewResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ReadViewResponse) GetServices() []*Service {
@@ -9551,7 +9688,7 @@ type CreateNetworkRequest struct {
 
 func (x *CreateNetworkRequest) Reset() {
 	*x = CreateNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9563,7 +9700,7 @@ func (x *CreateNetworkRequest) String() string {
 func (*CreateNetworkRequest) ProtoMessage() {}
 
 func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9576,7 +9713,7 @@ func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkRequest.ProtoReflect.Descriptor instead.
 func (*CreateNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *CreateNetworkRequest) GetName() string {
@@ -9735,7 +9872,7 @@ type CreateNetworkResponse struct {
 
 func (x *CreateNetworkResponse) Reset() {
 	*x = CreateNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9747,7 +9884,7 @@ func (x *CreateNetworkResponse) String() string {
 func (*CreateNetworkResponse) ProtoMessage() {}
 
 func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9760,7 +9897,7 @@ func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkResponse.ProtoReflect.Descriptor instead.
 func (*CreateNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *CreateNetworkResponse) GetNetwork() *Network {
@@ -9779,7 +9916,7 @@ type ListNetworksRequest struct {
 
 func (x *ListNetworksRequest) Reset() {
 	*x = ListNetworksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9791,7 +9928,7 @@ func (x *ListNetworksRequest) String() string {
 func (*ListNetworksRequest) ProtoMessage() {}
 
 func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9804,7 +9941,7 @@ func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksRequest.ProtoReflect.Descriptor instead.
 func (*ListNetworksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ListNetworksRequest) GetRefs() []string {
@@ -9823,7 +9960,7 @@ type ListNetworksResponse struct {
 
 func (x *ListNetworksResponse) Reset() {
 	*x = ListNetworksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9835,7 +9972,7 @@ func (x *ListNetworksResponse) String() string {
 func (*ListNetworksResponse) ProtoMessage() {}
 
 func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9848,7 +9985,7 @@ func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksResponse.ProtoReflect.Descriptor instead.
 func (*ListNetworksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ListNetworksResponse) GetNetworks() []*Network {
@@ -9868,7 +10005,7 @@ type RemoveNetworkRequest struct {
 
 func (x *RemoveNetworkRequest) Reset() {
 	*x = RemoveNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9880,7 +10017,7 @@ func (x *RemoveNetworkRequest) String() string {
 func (*RemoveNetworkRequest) ProtoMessage() {}
 
 func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9893,7 +10030,7 @@ func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *RemoveNetworkRequest) GetRef() string {
@@ -9918,7 +10055,7 @@ type RemoveNetworkResponse struct {
 
 func (x *RemoveNetworkResponse) Reset() {
 	*x = RemoveNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9930,7 +10067,7 @@ func (x *RemoveNetworkResponse) String() string {
 func (*RemoveNetworkResponse) ProtoMessage() {}
 
 func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9943,7 +10080,7 @@ func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 type UpdateNetworkRequest struct {
@@ -9956,7 +10093,7 @@ type UpdateNetworkRequest struct {
 
 func (x *UpdateNetworkRequest) Reset() {
 	*x = UpdateNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9968,7 +10105,7 @@ func (x *UpdateNetworkRequest) String() string {
 func (*UpdateNetworkRequest) ProtoMessage() {}
 
 func (x *UpdateNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9981,7 +10118,7 @@ func (x *UpdateNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNetworkRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *UpdateNetworkRequest) GetRef() string {
@@ -10006,7 +10143,7 @@ type UpdateNetworkResponse struct {
 
 func (x *UpdateNetworkResponse) Reset() {
 	*x = UpdateNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10018,7 +10155,7 @@ func (x *UpdateNetworkResponse) String() string {
 func (*UpdateNetworkResponse) ProtoMessage() {}
 
 func (x *UpdateNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10031,7 +10168,7 @@ func (x *UpdateNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNetworkResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 type EncryptNetworkRequest struct {
@@ -10044,7 +10181,7 @@ type EncryptNetworkRequest struct {
 
 func (x *EncryptNetworkRequest) Reset() {
 	*x = EncryptNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10056,7 +10193,7 @@ func (x *EncryptNetworkRequest) String() string {
 func (*EncryptNetworkRequest) ProtoMessage() {}
 
 func (x *EncryptNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10069,7 +10206,7 @@ func (x *EncryptNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptNetworkRequest.ProtoReflect.Descriptor instead.
 func (*EncryptNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *EncryptNetworkRequest) GetRef() string {
@@ -10095,7 +10232,7 @@ type EncryptNetworkResponse struct {
 
 func (x *EncryptNetworkResponse) Reset() {
 	*x = EncryptNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10107,7 +10244,7 @@ func (x *EncryptNetworkResponse) String() string {
 func (*EncryptNetworkResponse) ProtoMessage() {}
 
 func (x *EncryptNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10120,7 +10257,7 @@ func (x *EncryptNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptNetworkResponse.ProtoReflect.Descriptor instead.
 func (*EncryptNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *EncryptNetworkResponse) GetNetwork() *Network {
@@ -10139,7 +10276,7 @@ type EncryptClusterRequest struct {
 
 func (x *EncryptClusterRequest) Reset() {
 	*x = EncryptClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10151,7 +10288,7 @@ func (x *EncryptClusterRequest) String() string {
 func (*EncryptClusterRequest) ProtoMessage() {}
 
 func (x *EncryptClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10164,7 +10301,7 @@ func (x *EncryptClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptClusterRequest.ProtoReflect.Descriptor instead.
 func (*EncryptClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *EncryptClusterRequest) GetCancel() bool {
@@ -10182,7 +10319,7 @@ type EncryptClusterResponse struct {
 
 func (x *EncryptClusterResponse) Reset() {
 	*x = EncryptClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10194,7 +10331,7 @@ func (x *EncryptClusterResponse) String() string {
 func (*EncryptClusterResponse) ProtoMessage() {}
 
 func (x *EncryptClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10207,7 +10344,7 @@ func (x *EncryptClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptClusterResponse.ProtoReflect.Descriptor instead.
 func (*EncryptClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 // Address is a floating address.
@@ -10233,7 +10370,7 @@ type Address struct {
 
 func (x *Address) Reset() {
 	*x = Address{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10245,7 +10382,7 @@ func (x *Address) String() string {
 func (*Address) ProtoMessage() {}
 
 func (x *Address) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10258,7 +10395,7 @@ func (x *Address) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Address.ProtoReflect.Descriptor instead.
 func (*Address) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Address) GetId() string {
@@ -10374,7 +10511,7 @@ type AddressStatus struct {
 
 func (x *AddressStatus) Reset() {
 	*x = AddressStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10386,7 +10523,7 @@ func (x *AddressStatus) String() string {
 func (*AddressStatus) ProtoMessage() {}
 
 func (x *AddressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10399,7 +10536,7 @@ func (x *AddressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus.ProtoReflect.Descriptor instead.
 func (*AddressStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *AddressStatus) GetHolders() []string {
@@ -10458,7 +10595,7 @@ type AddressState struct {
 
 func (x *AddressState) Reset() {
 	*x = AddressState{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10470,7 +10607,7 @@ func (x *AddressState) String() string {
 func (*AddressState) ProtoMessage() {}
 
 func (x *AddressState) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10483,7 +10620,7 @@ func (x *AddressState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressState.ProtoReflect.Descriptor instead.
 func (*AddressState) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *AddressState) GetId() string {
@@ -10530,7 +10667,7 @@ type CreateAddressRequest struct {
 
 func (x *CreateAddressRequest) Reset() {
 	*x = CreateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10542,7 +10679,7 @@ func (x *CreateAddressRequest) String() string {
 func (*CreateAddressRequest) ProtoMessage() {}
 
 func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10555,7 +10692,7 @@ func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressRequest.ProtoReflect.Descriptor instead.
 func (*CreateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *CreateAddressRequest) GetAddress() *Address {
@@ -10574,7 +10711,7 @@ type CreateAddressResponse struct {
 
 func (x *CreateAddressResponse) Reset() {
 	*x = CreateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10586,7 +10723,7 @@ func (x *CreateAddressResponse) String() string {
 func (*CreateAddressResponse) ProtoMessage() {}
 
 func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10599,7 +10736,7 @@ func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressResponse.ProtoReflect.Descriptor instead.
 func (*CreateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *CreateAddressResponse) GetAddress() *Address {
@@ -10620,7 +10757,7 @@ type UpdateAddressRequest struct {
 
 func (x *UpdateAddressRequest) Reset() {
 	*x = UpdateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10632,7 +10769,7 @@ func (x *UpdateAddressRequest) String() string {
 func (*UpdateAddressRequest) ProtoMessage() {}
 
 func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10645,7 +10782,7 @@ func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressRequest.ProtoReflect.Descriptor instead.
 func (*UpdateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *UpdateAddressRequest) GetRef() string {
@@ -10678,7 +10815,7 @@ type UpdateAddressResponse struct {
 
 func (x *UpdateAddressResponse) Reset() {
 	*x = UpdateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10690,7 +10827,7 @@ func (x *UpdateAddressResponse) String() string {
 func (*UpdateAddressResponse) ProtoMessage() {}
 
 func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10703,7 +10840,7 @@ func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressResponse.ProtoReflect.Descriptor instead.
 func (*UpdateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *UpdateAddressResponse) GetAddress() *Address {
@@ -10723,7 +10860,7 @@ type MoveAddressRequest struct {
 
 func (x *MoveAddressRequest) Reset() {
 	*x = MoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10735,7 +10872,7 @@ func (x *MoveAddressRequest) String() string {
 func (*MoveAddressRequest) ProtoMessage() {}
 
 func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10748,7 +10885,7 @@ func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*MoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *MoveAddressRequest) GetRef() string {
@@ -10774,7 +10911,7 @@ type MoveAddressResponse struct {
 
 func (x *MoveAddressResponse) Reset() {
 	*x = MoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10786,7 +10923,7 @@ func (x *MoveAddressResponse) String() string {
 func (*MoveAddressResponse) ProtoMessage() {}
 
 func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10799,7 +10936,7 @@ func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*MoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *MoveAddressResponse) GetAddress() *Address {
@@ -10818,7 +10955,7 @@ type ListAddressesRequest struct {
 
 func (x *ListAddressesRequest) Reset() {
 	*x = ListAddressesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10830,7 +10967,7 @@ func (x *ListAddressesRequest) String() string {
 func (*ListAddressesRequest) ProtoMessage() {}
 
 func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10843,7 +10980,7 @@ func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesRequest.ProtoReflect.Descriptor instead.
 func (*ListAddressesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ListAddressesRequest) GetRefs() []string {
@@ -10862,7 +10999,7 @@ type ListAddressesResponse struct {
 
 func (x *ListAddressesResponse) Reset() {
 	*x = ListAddressesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10874,7 +11011,7 @@ func (x *ListAddressesResponse) String() string {
 func (*ListAddressesResponse) ProtoMessage() {}
 
 func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10887,7 +11024,7 @@ func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesResponse.ProtoReflect.Descriptor instead.
 func (*ListAddressesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListAddressesResponse) GetAddresses() []*Address {
@@ -10906,7 +11043,7 @@ type RemoveAddressRequest struct {
 
 func (x *RemoveAddressRequest) Reset() {
 	*x = RemoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10918,7 +11055,7 @@ func (x *RemoveAddressRequest) String() string {
 func (*RemoveAddressRequest) ProtoMessage() {}
 
 func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10931,7 +11068,7 @@ func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*RemoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *RemoveAddressRequest) GetRef() string {
@@ -10949,7 +11086,7 @@ type RemoveAddressResponse struct {
 
 func (x *RemoveAddressResponse) Reset() {
 	*x = RemoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10961,7 +11098,7 @@ func (x *RemoveAddressResponse) String() string {
 func (*RemoveAddressResponse) ProtoMessage() {}
 
 func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10974,7 +11111,7 @@ func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*RemoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 // ConnectNetwork attaches a running task or service, which goes on running.
@@ -10994,7 +11131,7 @@ type ConnectNetworkRequest struct {
 
 func (x *ConnectNetworkRequest) Reset() {
 	*x = ConnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11006,7 +11143,7 @@ func (x *ConnectNetworkRequest) String() string {
 func (*ConnectNetworkRequest) ProtoMessage() {}
 
 func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11019,7 +11156,7 @@ func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ConnectNetworkRequest) GetNetwork() string {
@@ -11088,7 +11225,7 @@ type ConnectNetworkResponse struct {
 
 func (x *ConnectNetworkResponse) Reset() {
 	*x = ConnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11100,7 +11237,7 @@ func (x *ConnectNetworkResponse) String() string {
 func (*ConnectNetworkResponse) ProtoMessage() {}
 
 func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11113,7 +11250,7 @@ func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ConnectNetworkResponse) GetTask() *Task {
@@ -11140,7 +11277,7 @@ type DisconnectNetworkRequest struct {
 
 func (x *DisconnectNetworkRequest) Reset() {
 	*x = DisconnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11152,7 +11289,7 @@ func (x *DisconnectNetworkRequest) String() string {
 func (*DisconnectNetworkRequest) ProtoMessage() {}
 
 func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11165,7 +11302,7 @@ func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *DisconnectNetworkRequest) GetNetwork() string {
@@ -11192,7 +11329,7 @@ type DisconnectNetworkResponse struct {
 
 func (x *DisconnectNetworkResponse) Reset() {
 	*x = DisconnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11204,7 +11341,7 @@ func (x *DisconnectNetworkResponse) String() string {
 func (*DisconnectNetworkResponse) ProtoMessage() {}
 
 func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11217,7 +11354,7 @@ func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *DisconnectNetworkResponse) GetTask() *Task {
@@ -11248,7 +11385,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11260,7 +11397,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11273,7 +11410,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *WatchRequest) GetServices() []string {
@@ -11326,7 +11463,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11338,7 +11475,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11351,7 +11488,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *WatchResponse) GetServices() []*Service {
@@ -11399,7 +11536,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11411,7 +11548,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11424,7 +11561,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *EventsRequest) GetSinceMs() int64 {
@@ -11457,7 +11594,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11469,7 +11606,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11482,7 +11619,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Event) GetAtMs() int64 {
@@ -11554,7 +11691,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11566,7 +11703,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11579,7 +11716,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
@@ -11612,7 +11749,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11624,7 +11761,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11637,7 +11774,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CreateServiceResponse) GetService() *Service {
@@ -11669,7 +11806,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11681,7 +11818,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11694,7 +11831,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *UpdateServiceRequest) GetRef() string {
@@ -11790,7 +11927,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11802,7 +11939,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11815,7 +11952,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *UpdateServiceResponse) GetService() *Service {
@@ -11834,7 +11971,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11846,7 +11983,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11859,7 +11996,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ListServicesRequest) GetRefs() []string {
@@ -11878,7 +12015,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11890,7 +12027,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11903,7 +12040,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -11922,7 +12059,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11934,7 +12071,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11947,7 +12084,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *RemoveServiceRequest) GetRef() string {
@@ -11968,7 +12105,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11980,7 +12117,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11993,7 +12130,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *RemoveServiceResponse) GetBehind() []string {
@@ -12026,7 +12163,7 @@ type CreateTaskRequest struct {
 
 func (x *CreateTaskRequest) Reset() {
 	*x = CreateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12038,7 +12175,7 @@ func (x *CreateTaskRequest) String() string {
 func (*CreateTaskRequest) ProtoMessage() {}
 
 func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12051,7 +12188,7 @@ func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskRequest.ProtoReflect.Descriptor instead.
 func (*CreateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CreateTaskRequest) GetName() string {
@@ -12119,7 +12256,7 @@ type CreateTaskResponse struct {
 
 func (x *CreateTaskResponse) Reset() {
 	*x = CreateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12131,7 +12268,7 @@ func (x *CreateTaskResponse) String() string {
 func (*CreateTaskResponse) ProtoMessage() {}
 
 func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12144,7 +12281,7 @@ func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskResponse.ProtoReflect.Descriptor instead.
 func (*CreateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *CreateTaskResponse) GetTask() *Task {
@@ -12166,7 +12303,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12178,7 +12315,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12191,7 +12328,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ListTasksRequest) GetRefs() []string {
@@ -12231,7 +12368,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12243,7 +12380,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12256,7 +12393,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -12277,7 +12414,7 @@ type StopTaskRequest struct {
 
 func (x *StopTaskRequest) Reset() {
 	*x = StopTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12289,7 +12426,7 @@ func (x *StopTaskRequest) String() string {
 func (*StopTaskRequest) ProtoMessage() {}
 
 func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12302,7 +12439,7 @@ func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
 func (*StopTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *StopTaskRequest) GetRef() string {
@@ -12334,7 +12471,7 @@ type StopTaskResponse struct {
 
 func (x *StopTaskResponse) Reset() {
 	*x = StopTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12346,7 +12483,7 @@ func (x *StopTaskResponse) String() string {
 func (*StopTaskResponse) ProtoMessage() {}
 
 func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12359,7 +12496,7 @@ func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
 func (*StopTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 type StartTaskRequest struct {
@@ -12375,7 +12512,7 @@ type StartTaskRequest struct {
 
 func (x *StartTaskRequest) Reset() {
 	*x = StartTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12387,7 +12524,7 @@ func (x *StartTaskRequest) String() string {
 func (*StartTaskRequest) ProtoMessage() {}
 
 func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12400,7 +12537,7 @@ func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *StartTaskRequest) GetRef() string {
@@ -12447,7 +12584,7 @@ type StartTaskResponse struct {
 
 func (x *StartTaskResponse) Reset() {
 	*x = StartTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12459,7 +12596,7 @@ func (x *StartTaskResponse) String() string {
 func (*StartTaskResponse) ProtoMessage() {}
 
 func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12472,7 +12609,7 @@ func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *StartTaskResponse) GetTask() *Task {
@@ -12492,7 +12629,7 @@ type RenameTaskRequest struct {
 
 func (x *RenameTaskRequest) Reset() {
 	*x = RenameTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12504,7 +12641,7 @@ func (x *RenameTaskRequest) String() string {
 func (*RenameTaskRequest) ProtoMessage() {}
 
 func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12517,7 +12654,7 @@ func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskRequest.ProtoReflect.Descriptor instead.
 func (*RenameTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *RenameTaskRequest) GetRef() string {
@@ -12543,7 +12680,7 @@ type RenameTaskResponse struct {
 
 func (x *RenameTaskResponse) Reset() {
 	*x = RenameTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12555,7 +12692,7 @@ func (x *RenameTaskResponse) String() string {
 func (*RenameTaskResponse) ProtoMessage() {}
 
 func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12568,7 +12705,7 @@ func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskResponse.ProtoReflect.Descriptor instead.
 func (*RenameTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RenameTaskResponse) GetTask() *Task {
@@ -12592,7 +12729,7 @@ type UpdateTaskRequest struct {
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12604,7 +12741,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12617,7 +12754,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *UpdateTaskRequest) GetRef() string {
@@ -12673,7 +12810,7 @@ type ListAttachableRequest struct {
 
 func (x *ListAttachableRequest) Reset() {
 	*x = ListAttachableRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12685,7 +12822,7 @@ func (x *ListAttachableRequest) String() string {
 func (*ListAttachableRequest) ProtoMessage() {}
 
 func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12698,7 +12835,7 @@ func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ListAttachableRequest) GetNode() string {
@@ -12732,7 +12869,7 @@ type ListAttachableResponse struct {
 
 func (x *ListAttachableResponse) Reset() {
 	*x = ListAttachableResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12744,7 +12881,7 @@ func (x *ListAttachableResponse) String() string {
 func (*ListAttachableResponse) ProtoMessage() {}
 
 func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12757,7 +12894,7 @@ func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ListAttachableResponse) GetNetworks() []*Network {
@@ -12786,7 +12923,7 @@ type ListAttachedRequest struct {
 
 func (x *ListAttachedRequest) Reset() {
 	*x = ListAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12798,7 +12935,7 @@ func (x *ListAttachedRequest) String() string {
 func (*ListAttachedRequest) ProtoMessage() {}
 
 func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12811,7 +12948,7 @@ func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ListAttachedRequest) GetNode() string {
@@ -12851,7 +12988,7 @@ type ListAttachedResponse struct {
 
 func (x *ListAttachedResponse) Reset() {
 	*x = ListAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12863,7 +13000,7 @@ func (x *ListAttachedResponse) String() string {
 func (*ListAttachedResponse) ProtoMessage() {}
 
 func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12876,7 +13013,7 @@ func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ListAttachedResponse) GetTasks() []*Task {
@@ -12905,7 +13042,7 @@ type ChangeAttachedRequest struct {
 
 func (x *ChangeAttachedRequest) Reset() {
 	*x = ChangeAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12917,7 +13054,7 @@ func (x *ChangeAttachedRequest) String() string {
 func (*ChangeAttachedRequest) ProtoMessage() {}
 
 func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12930,7 +13067,7 @@ func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ChangeAttachedRequest) GetNode() string {
@@ -13051,7 +13188,7 @@ type ChangeAttachedResponse struct {
 
 func (x *ChangeAttachedResponse) Reset() {
 	*x = ChangeAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13063,7 +13200,7 @@ func (x *ChangeAttachedResponse) String() string {
 func (*ChangeAttachedResponse) ProtoMessage() {}
 
 func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13076,7 +13213,7 @@ func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ChangeAttachedResponse) GetTask() *Task {
@@ -13104,7 +13241,7 @@ type OfferAddressRequest struct {
 
 func (x *OfferAddressRequest) Reset() {
 	*x = OfferAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13116,7 +13253,7 @@ func (x *OfferAddressRequest) String() string {
 func (*OfferAddressRequest) ProtoMessage() {}
 
 func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13129,7 +13266,7 @@ func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
 func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *OfferAddressRequest) GetNode() string {
@@ -13162,7 +13299,7 @@ type OfferAddressResponse struct {
 
 func (x *OfferAddressResponse) Reset() {
 	*x = OfferAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13174,7 +13311,7 @@ func (x *OfferAddressResponse) String() string {
 func (*OfferAddressResponse) ProtoMessage() {}
 
 func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13187,7 +13324,7 @@ func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
 func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *OfferAddressResponse) GetAddr() string {
@@ -13212,7 +13349,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13224,7 +13361,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13237,7 +13374,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Attached) GetId() string {
@@ -13291,7 +13428,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13303,7 +13440,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13316,7 +13453,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -13335,7 +13472,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13347,7 +13484,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13360,7 +13497,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -13379,7 +13516,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13391,7 +13528,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13404,7 +13541,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -13429,7 +13566,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13441,7 +13578,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13454,7 +13591,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -13515,7 +13652,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13527,7 +13664,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13540,7 +13677,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -13560,7 +13697,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13572,7 +13709,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13585,7 +13722,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -13610,7 +13747,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13622,7 +13759,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13635,7 +13772,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 type JoinNodeRequest struct {
@@ -13650,7 +13787,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13662,7 +13799,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13675,7 +13812,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -13722,7 +13859,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13734,7 +13871,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13747,7 +13884,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -13818,7 +13955,7 @@ type AdoptRequest struct {
 
 func (x *AdoptRequest) Reset() {
 	*x = AdoptRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13830,7 +13967,7 @@ func (x *AdoptRequest) String() string {
 func (*AdoptRequest) ProtoMessage() {}
 
 func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13843,7 +13980,7 @@ func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptRequest.ProtoReflect.Descriptor instead.
 func (*AdoptRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *AdoptRequest) GetNode() string {
@@ -13876,7 +14013,7 @@ type AdoptResponse struct {
 
 func (x *AdoptResponse) Reset() {
 	*x = AdoptResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13888,7 +14025,7 @@ func (x *AdoptResponse) String() string {
 func (*AdoptResponse) ProtoMessage() {}
 
 func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13901,7 +14038,7 @@ func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptResponse.ProtoReflect.Descriptor instead.
 func (*AdoptResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *AdoptResponse) GetTasks() []*Task {
@@ -13922,7 +14059,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13934,7 +14071,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13947,7 +14084,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -13975,7 +14112,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13987,7 +14124,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14000,7 +14137,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -14020,7 +14157,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14032,7 +14169,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14045,7 +14182,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -14073,7 +14210,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14085,7 +14222,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14098,7 +14235,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *Lock) GetKey() string {
@@ -14125,7 +14262,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14137,7 +14274,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14150,7 +14287,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -14168,7 +14305,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14180,7 +14317,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14193,7 +14330,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 type ShowTokenRequest struct {
@@ -14205,7 +14342,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14217,7 +14354,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14230,7 +14367,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -14252,7 +14389,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14264,7 +14401,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14277,7 +14414,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -14317,7 +14454,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14329,7 +14466,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14342,7 +14479,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -14361,7 +14498,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14373,7 +14510,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14386,7 +14523,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -14404,7 +14541,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14416,7 +14553,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14429,7 +14566,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 type ShowCAResponse struct {
@@ -14445,7 +14582,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14457,7 +14594,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14470,7 +14607,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -14517,7 +14654,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14529,7 +14666,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14542,7 +14679,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -14561,7 +14698,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14573,7 +14710,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14586,7 +14723,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -14604,7 +14741,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14616,7 +14753,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14629,7 +14766,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 type RotateCAResponse struct {
@@ -14641,7 +14778,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14653,7 +14790,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14666,7 +14803,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -14685,7 +14822,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14697,7 +14834,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14710,7 +14847,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -14731,7 +14868,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14743,7 +14880,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14756,7 +14893,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -14789,7 +14926,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14801,7 +14938,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14814,7 +14951,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -14833,7 +14970,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14845,7 +14982,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14858,7 +14995,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -14880,7 +15017,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14892,7 +15029,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14905,7 +15042,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -14945,7 +15082,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14957,7 +15094,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14970,7 +15107,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -14994,7 +15131,7 @@ type ReplaceBlobRequest struct {
 
 func (x *ReplaceBlobRequest) Reset() {
 	*x = ReplaceBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15006,7 +15143,7 @@ func (x *ReplaceBlobRequest) String() string {
 func (*ReplaceBlobRequest) ProtoMessage() {}
 
 func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15019,7 +15156,7 @@ func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *ReplaceBlobRequest) GetBlob() *Blob {
@@ -15052,7 +15189,7 @@ type ReplaceBlobResponse struct {
 
 func (x *ReplaceBlobResponse) Reset() {
 	*x = ReplaceBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15064,7 +15201,7 @@ func (x *ReplaceBlobResponse) String() string {
 func (*ReplaceBlobResponse) ProtoMessage() {}
 
 func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15077,7 +15214,7 @@ func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *ReplaceBlobResponse) GetBlob() *Blob {
@@ -15097,7 +15234,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15109,7 +15246,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15122,7 +15259,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -15148,7 +15285,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15160,7 +15297,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15173,7 +15310,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -15193,7 +15330,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15205,7 +15342,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15218,7 +15355,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -15243,7 +15380,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15255,7 +15392,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15268,7 +15405,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 type TaskBlobsRequest struct {
@@ -15281,7 +15418,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15293,7 +15430,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15306,7 +15443,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -15332,7 +15469,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15344,7 +15481,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15357,7 +15494,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -15379,7 +15516,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15391,7 +15528,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15404,7 +15541,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *RenewLeasesRequest) GetNode() string {
@@ -15445,7 +15582,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15457,7 +15594,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15470,7 +15607,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []string {
@@ -15503,7 +15640,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15515,7 +15652,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15528,7 +15665,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
@@ -15592,7 +15729,7 @@ type DeployNeed struct {
 
 func (x *DeployNeed) Reset() {
 	*x = DeployNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15604,7 +15741,7 @@ func (x *DeployNeed) String() string {
 func (*DeployNeed) ProtoMessage() {}
 
 func (x *DeployNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15617,7 +15754,7 @@ func (x *DeployNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeployNeed.ProtoReflect.Descriptor instead.
 func (*DeployNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *DeployNeed) GetService() string {
@@ -15659,7 +15796,7 @@ type NoteDeployRequest struct {
 
 func (x *NoteDeployRequest) Reset() {
 	*x = NoteDeployRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15671,7 +15808,7 @@ func (x *NoteDeployRequest) String() string {
 func (*NoteDeployRequest) ProtoMessage() {}
 
 func (x *NoteDeployRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15684,7 +15821,7 @@ func (x *NoteDeployRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteDeployRequest.ProtoReflect.Descriptor instead.
 func (*NoteDeployRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *NoteDeployRequest) GetStack() string {
@@ -15759,7 +15896,7 @@ type NoteDeployResponse struct {
 
 func (x *NoteDeployResponse) Reset() {
 	*x = NoteDeployResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15771,7 +15908,7 @@ func (x *NoteDeployResponse) String() string {
 func (*NoteDeployResponse) ProtoMessage() {}
 
 func (x *NoteDeployResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15784,7 +15921,7 @@ func (x *NoteDeployResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteDeployResponse.ProtoReflect.Descriptor instead.
 func (*NoteDeployResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *NoteDeployResponse) GetWarning() string {
@@ -15803,7 +15940,7 @@ type ShowFormerDeployRequest struct {
 
 func (x *ShowFormerDeployRequest) Reset() {
 	*x = ShowFormerDeployRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15815,7 +15952,7 @@ func (x *ShowFormerDeployRequest) String() string {
 func (*ShowFormerDeployRequest) ProtoMessage() {}
 
 func (x *ShowFormerDeployRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15828,7 +15965,7 @@ func (x *ShowFormerDeployRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowFormerDeployRequest.ProtoReflect.Descriptor instead.
 func (*ShowFormerDeployRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *ShowFormerDeployRequest) GetStack() string {
@@ -15854,7 +15991,7 @@ type ShowFormerDeployResponse struct {
 
 func (x *ShowFormerDeployResponse) Reset() {
 	*x = ShowFormerDeployResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15866,7 +16003,7 @@ func (x *ShowFormerDeployResponse) String() string {
 func (*ShowFormerDeployResponse) ProtoMessage() {}
 
 func (x *ShowFormerDeployResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15879,7 +16016,7 @@ func (x *ShowFormerDeployResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowFormerDeployResponse.ProtoReflect.Descriptor instead.
 func (*ShowFormerDeployResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *ShowFormerDeployResponse) GetStack() string {
@@ -15949,7 +16086,7 @@ type CheckChangesRequest struct {
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15961,7 +16098,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15974,7 +16111,7 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
@@ -15993,7 +16130,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16005,7 +16142,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16018,7 +16155,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -16041,7 +16178,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16053,7 +16190,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16066,7 +16203,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -16138,7 +16275,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16150,7 +16287,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16163,7 +16300,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -16305,7 +16442,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16317,7 +16454,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16330,7 +16467,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -16372,7 +16509,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16384,7 +16521,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16397,7 +16534,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -16480,15 +16617,16 @@ type ReportRequest struct {
 	Broken          []*ReportRequest_Fault   `protobuf:"bytes,73,rep,name=broken,proto3" json:"broken,omitempty"`                                                                                                                  // networks that the node can't carry; without an object: all
 	Mesh            *MeshNode                `protobuf:"bytes,140,opt,name=mesh,proto3" json:"mesh,omitempty"`
 	Ways            []*Way                   `protobuf:"bytes,141,rep,name=ways,proto3" json:"ways,omitempty"`
-	MeshWaits       string                   `protobuf:"bytes,142,opt,name=mesh_waits,json=meshWaits,proto3" json:"mesh_waits,omitempty"` // why the node can't move into the mesh
-	DiskFault       string                   `protobuf:"bytes,175,opt,name=disk_fault,json=diskFault,proto3" json:"disk_fault,omitempty"` // see NodeInfo
+	MeshWaits       string                   `protobuf:"bytes,142,opt,name=mesh_waits,json=meshWaits,proto3" json:"mesh_waits,omitempty"`                                                      // why the node can't move into the mesh
+	DiskFault       string                   `protobuf:"bytes,175,opt,name=disk_fault,json=diskFault,proto3" json:"disk_fault,omitempty"`                                                      // see NodeInfo
+	Storage         map[string]*TaskStorage  `protobuf:"bytes,200,rep,name=storage,proto3" json:"storage,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by the task's ID; only changed ones
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16500,7 +16638,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16513,7 +16651,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -16838,6 +16976,13 @@ func (x *ReportRequest) GetDiskFault() string {
 	return ""
 }
 
+func (x *ReportRequest) GetStorage() map[string]*TaskStorage {
+	if x != nil {
+		return x.Storage
+	}
+	return nil
+}
+
 type HeldImage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // whole: host, repository, tag or digest
@@ -16850,7 +16995,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16862,7 +17007,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16875,7 +17020,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *HeldImage) GetName() string {
@@ -16916,7 +17061,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16928,7 +17073,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16941,7 +17086,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -16968,7 +17113,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16980,7 +17125,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16993,7 +17138,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -17019,7 +17164,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17031,7 +17176,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17044,7 +17189,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -17071,7 +17216,7 @@ type ImageNeed struct {
 
 func (x *ImageNeed) Reset() {
 	*x = ImageNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17083,7 +17228,7 @@ func (x *ImageNeed) String() string {
 func (*ImageNeed) ProtoMessage() {}
 
 func (x *ImageNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17096,7 +17241,7 @@ func (x *ImageNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageNeed.ProtoReflect.Descriptor instead.
 func (*ImageNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *ImageNeed) GetKey() string {
@@ -17158,7 +17303,7 @@ type CheckImagesRequest struct {
 
 func (x *CheckImagesRequest) Reset() {
 	*x = CheckImagesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17170,7 +17315,7 @@ func (x *CheckImagesRequest) String() string {
 func (*CheckImagesRequest) ProtoMessage() {}
 
 func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17183,7 +17328,7 @@ func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesRequest.ProtoReflect.Descriptor instead.
 func (*CheckImagesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *CheckImagesRequest) GetNode() string {
@@ -17209,7 +17354,7 @@ type CheckImagesResponse struct {
 
 func (x *CheckImagesResponse) Reset() {
 	*x = CheckImagesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17221,7 +17366,7 @@ func (x *CheckImagesResponse) String() string {
 func (*CheckImagesResponse) ProtoMessage() {}
 
 func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17234,7 +17379,7 @@ func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesResponse.ProtoReflect.Descriptor instead.
 func (*CheckImagesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *CheckImagesResponse) GetNeeds() []*ImageNeed {
@@ -17252,7 +17397,7 @@ type ListImageNeedsRequest struct {
 
 func (x *ListImageNeedsRequest) Reset() {
 	*x = ListImageNeedsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17264,7 +17409,7 @@ func (x *ListImageNeedsRequest) String() string {
 func (*ListImageNeedsRequest) ProtoMessage() {}
 
 func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17277,7 +17422,7 @@ func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 type ListImageNeedsResponse struct {
@@ -17289,7 +17434,7 @@ type ListImageNeedsResponse struct {
 
 func (x *ListImageNeedsResponse) Reset() {
 	*x = ListImageNeedsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17301,7 +17446,7 @@ func (x *ListImageNeedsResponse) String() string {
 func (*ListImageNeedsResponse) ProtoMessage() {}
 
 func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17314,7 +17459,7 @@ func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *ListImageNeedsResponse) GetNeeds() []*ImageNeed {
@@ -17336,7 +17481,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17348,7 +17493,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17361,7 +17506,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -17400,7 +17545,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17412,7 +17557,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17425,7 +17570,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -17492,7 +17637,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17504,7 +17649,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17517,7 +17662,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -17635,7 +17780,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17647,7 +17792,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17660,7 +17805,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -17789,7 +17934,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17801,7 +17946,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17814,7 +17959,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -17876,7 +18021,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17888,7 +18033,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17901,7 +18046,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -17932,7 +18077,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17944,7 +18089,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17957,7 +18102,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -18016,7 +18161,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18028,7 +18173,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18041,7 +18186,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -18095,7 +18240,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18107,7 +18252,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18120,7 +18265,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -18146,7 +18291,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18158,7 +18303,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18171,7 +18316,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -18246,7 +18391,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18258,7 +18403,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18271,7 +18416,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -18339,7 +18484,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18351,7 +18496,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18364,7 +18509,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -18383,7 +18528,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18395,7 +18540,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18408,7 +18553,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -18427,7 +18572,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18439,7 +18584,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18452,7 +18597,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -18475,7 +18620,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18487,7 +18632,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18500,7 +18645,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -18539,7 +18684,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18551,7 +18696,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18564,7 +18709,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
 }
 
 type FlowsResponse struct {
@@ -18578,7 +18723,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18590,7 +18735,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18603,7 +18748,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -18643,7 +18788,7 @@ type EvidenceRequest struct {
 
 func (x *EvidenceRequest) Reset() {
 	*x = EvidenceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18655,7 +18800,7 @@ func (x *EvidenceRequest) String() string {
 func (*EvidenceRequest) ProtoMessage() {}
 
 func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18668,7 +18813,7 @@ func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceRequest.ProtoReflect.Descriptor instead.
 func (*EvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *EvidenceRequest) GetWatch() bool {
@@ -18720,7 +18865,7 @@ type EvidenceResponse struct {
 
 func (x *EvidenceResponse) Reset() {
 	*x = EvidenceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18732,7 +18877,7 @@ func (x *EvidenceResponse) String() string {
 func (*EvidenceResponse) ProtoMessage() {}
 
 func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18745,7 +18890,7 @@ func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceResponse.ProtoReflect.Descriptor instead.
 func (*EvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *EvidenceResponse) GetConnections() []*SeenConnection {
@@ -18813,7 +18958,7 @@ type SeenEnds struct {
 
 func (x *SeenEnds) Reset() {
 	*x = SeenEnds{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18825,7 +18970,7 @@ func (x *SeenEnds) String() string {
 func (*SeenEnds) ProtoMessage() {}
 
 func (x *SeenEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18838,7 +18983,7 @@ func (x *SeenEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenEnds.ProtoReflect.Descriptor instead.
 func (*SeenEnds) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *SeenEnds) GetProtocol() string {
@@ -18960,7 +19105,7 @@ type SeenConnection struct {
 
 func (x *SeenConnection) Reset() {
 	*x = SeenConnection{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18972,7 +19117,7 @@ func (x *SeenConnection) String() string {
 func (*SeenConnection) ProtoMessage() {}
 
 func (x *SeenConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18985,7 +19130,7 @@ func (x *SeenConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenConnection.ProtoReflect.Descriptor instead.
 func (*SeenConnection) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *SeenConnection) GetEnds() *SeenEnds {
@@ -19074,7 +19219,7 @@ type SeenWay struct {
 
 func (x *SeenWay) Reset() {
 	*x = SeenWay{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19086,7 +19231,7 @@ func (x *SeenWay) String() string {
 func (*SeenWay) ProtoMessage() {}
 
 func (x *SeenWay) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19099,7 +19244,7 @@ func (x *SeenWay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenWay.ProtoReflect.Descriptor instead.
 func (*SeenWay) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *SeenWay) GetLast() *SeenConnection {
@@ -19170,7 +19315,7 @@ type AttemptRequest struct {
 
 func (x *AttemptRequest) Reset() {
 	*x = AttemptRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19182,7 +19327,7 @@ func (x *AttemptRequest) String() string {
 func (*AttemptRequest) ProtoMessage() {}
 
 func (x *AttemptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19195,7 +19340,7 @@ func (x *AttemptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRequest.ProtoReflect.Descriptor instead.
 func (*AttemptRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *AttemptRequest) GetTask() string {
@@ -19284,7 +19429,7 @@ type AttemptResponse struct {
 
 func (x *AttemptResponse) Reset() {
 	*x = AttemptResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19296,7 +19441,7 @@ func (x *AttemptResponse) String() string {
 func (*AttemptResponse) ProtoMessage() {}
 
 func (x *AttemptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19309,7 +19454,7 @@ func (x *AttemptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptResponse.ProtoReflect.Descriptor instead.
 func (*AttemptResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *AttemptResponse) GetResults() []*AttemptResponse_Result {
@@ -19335,7 +19480,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19347,7 +19492,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19360,7 +19505,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -19437,7 +19582,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19449,7 +19594,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19462,7 +19607,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -19573,7 +19718,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19585,7 +19730,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19598,7 +19743,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -19624,7 +19769,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19636,7 +19781,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19649,7 +19794,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -19673,7 +19818,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19685,7 +19830,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19698,7 +19843,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -19762,7 +19907,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19774,7 +19919,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19787,7 +19932,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -19917,7 +20062,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19929,7 +20074,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19942,7 +20087,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
 }
 
 type TasksResponse struct {
@@ -19954,7 +20099,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19966,7 +20111,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19979,7 +20124,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -19999,7 +20144,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20011,7 +20156,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20024,7 +20169,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -20052,7 +20197,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20064,7 +20209,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20077,7 +20222,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -20130,7 +20275,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20142,7 +20287,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20155,7 +20300,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -20286,7 +20431,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20298,7 +20443,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20311,7 +20456,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -20329,7 +20474,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20341,7 +20486,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20354,7 +20499,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
 }
 
 type RegistryLoginRequest struct {
@@ -20366,7 +20511,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20378,7 +20523,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20391,7 +20536,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -20409,7 +20554,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20421,7 +20566,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20434,7 +20579,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
 }
 
 type VolumeKeepRequest struct {
@@ -20446,7 +20591,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20458,7 +20603,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20471,7 +20616,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -20489,7 +20634,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20501,7 +20646,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20514,7 +20659,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
 }
 
 type StatsRequest struct {
@@ -20527,7 +20672,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20539,7 +20684,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20552,7 +20697,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -20581,7 +20726,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20593,7 +20738,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20606,7 +20751,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -20646,7 +20791,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20658,7 +20803,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20671,7 +20816,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -20692,7 +20837,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20704,7 +20849,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20717,7 +20862,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -20757,7 +20902,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20769,7 +20914,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20782,7 +20927,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -20881,7 +21026,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20893,7 +21038,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20906,7 +21051,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -20931,7 +21076,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20943,7 +21088,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20956,7 +21101,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
 }
 
 type ExecResponse struct {
@@ -20973,7 +21118,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20985,7 +21130,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20998,7 +21143,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -21071,7 +21216,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21083,7 +21228,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21096,7 +21241,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -21156,7 +21301,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21168,7 +21313,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21181,7 +21326,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -21245,7 +21390,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21257,7 +21402,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21270,7 +21415,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *CopySource) GetPath() string {
@@ -21308,7 +21453,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21320,7 +21465,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21333,7 +21478,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -21408,7 +21553,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21420,7 +21565,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21433,7 +21578,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -21527,7 +21672,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21539,7 +21684,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21552,7 +21697,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *ForwardRequest) GetTask() string {
@@ -21594,7 +21739,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21606,7 +21751,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21619,7 +21764,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -21647,7 +21792,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21659,7 +21804,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21672,7 +21817,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -21704,7 +21849,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21716,7 +21861,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21729,7 +21874,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
 }
 
 type PauseRequest struct {
@@ -21742,7 +21887,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21754,7 +21899,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21767,7 +21912,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -21792,7 +21937,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21804,7 +21949,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21817,7 +21962,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
 }
 
 type LimitRequest struct {
@@ -21830,7 +21975,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21842,7 +21987,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21855,7 +22000,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -21880,7 +22025,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21892,7 +22037,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21905,7 +22050,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
 }
 
 type ChangesRequest struct {
@@ -21917,7 +22062,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21929,7 +22074,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21942,7 +22087,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -21961,7 +22106,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21973,7 +22118,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21986,7 +22131,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -22005,7 +22150,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22017,7 +22162,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22030,7 +22175,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -22049,7 +22194,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22061,7 +22206,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22074,7 +22219,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -22098,7 +22243,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22110,7 +22255,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22123,7 +22268,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -22177,7 +22322,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22189,7 +22334,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22202,7 +22347,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -22222,7 +22367,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22234,7 +22379,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22247,7 +22392,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -22273,7 +22418,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22285,7 +22430,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22298,7 +22443,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -22317,7 +22462,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22329,7 +22474,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22342,7 +22487,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -22361,7 +22506,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22373,7 +22518,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22386,7 +22531,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -22404,7 +22549,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22416,7 +22561,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22429,7 +22574,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
 }
 
 type SaveSnapshotResponse struct {
@@ -22441,7 +22586,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22453,7 +22598,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22466,7 +22611,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -22494,7 +22639,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22506,7 +22651,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22519,7 +22664,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
 }
 
 func (x *Image) GetName() string {
@@ -22600,7 +22745,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22612,7 +22757,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22625,7 +22770,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
 }
 
 type ImageListResponse struct {
@@ -22638,7 +22783,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22650,7 +22795,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22663,7 +22808,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -22691,7 +22836,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22703,7 +22848,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22716,7 +22861,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -22753,7 +22898,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22765,7 +22910,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22778,7 +22923,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -22829,7 +22974,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22841,7 +22986,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22854,7 +22999,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -22895,7 +23040,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22907,7 +23052,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22920,7 +23065,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -22948,7 +23093,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22960,7 +23105,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22973,7 +23118,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -23007,7 +23152,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23019,7 +23164,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23032,7 +23177,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -23063,7 +23208,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23075,7 +23220,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23088,7 +23233,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -23131,7 +23276,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23143,7 +23288,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23156,7 +23301,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -23197,7 +23342,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23209,7 +23354,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23222,7 +23367,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -23251,7 +23396,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23263,7 +23408,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23276,7 +23421,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -23316,7 +23461,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23328,7 +23473,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23341,7 +23486,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -23361,7 +23506,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23373,7 +23518,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23386,7 +23531,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -23413,7 +23558,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23425,7 +23570,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23438,7 +23583,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -23464,7 +23609,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23476,7 +23621,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23489,7 +23634,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -23510,7 +23655,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23522,7 +23667,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23535,7 +23680,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -23560,7 +23705,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23572,7 +23717,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23585,7 +23730,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
 }
 
 type ImageSaveRequest struct {
@@ -23597,7 +23742,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23609,7 +23754,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23622,7 +23767,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -23641,7 +23786,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23653,7 +23798,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23666,7 +23811,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -23688,7 +23833,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23700,7 +23845,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23713,7 +23858,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{334}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -23757,7 +23902,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23769,7 +23914,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23782,7 +23927,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{335}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -23831,7 +23976,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23843,7 +23988,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23856,7 +24001,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{334}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{336}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -23898,7 +24043,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23910,7 +24055,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23923,7 +24068,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{335}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337}
 }
 
 func (x *Volume) GetName() string {
@@ -24006,7 +24151,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24018,7 +24163,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24031,7 +24176,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{336}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{338}
 }
 
 func (x *VolumeListRequest) GetNeeds() bool {
@@ -24061,7 +24206,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24073,7 +24218,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24086,7 +24231,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{339}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -24136,7 +24281,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24148,7 +24293,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24161,7 +24306,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{338}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{340}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -24201,7 +24346,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24213,7 +24358,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24226,7 +24371,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{339}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -24246,7 +24391,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24258,7 +24403,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24271,7 +24416,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{340}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{342}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -24296,7 +24441,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24308,7 +24453,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24321,7 +24466,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{343}
 }
 
 type VolumeExportRequest struct {
@@ -24335,7 +24480,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24347,7 +24492,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24360,7 +24505,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{342}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{344}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -24397,7 +24542,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24409,7 +24554,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24422,7 +24567,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{343}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -24470,7 +24615,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24482,7 +24627,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24495,7 +24640,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{344}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{346}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -24520,7 +24665,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24532,7 +24677,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24545,7 +24690,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{347}
 }
 
 type VolumeReadRequest struct {
@@ -24561,7 +24706,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24573,7 +24718,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24586,7 +24731,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{346}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{348}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -24634,7 +24779,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24646,7 +24791,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24659,7 +24804,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{347}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{349}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -24688,7 +24833,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24700,7 +24845,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24713,7 +24858,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{348}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{350}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -24747,7 +24892,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24759,7 +24904,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24772,7 +24917,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{349}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{351}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -24790,7 +24935,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24802,7 +24947,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24815,7 +24960,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{350}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{352}
 }
 
 type InfoRequest struct {
@@ -24826,7 +24971,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24838,7 +24983,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24851,7 +24996,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{351}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{353}
 }
 
 type InfoResponse struct {
@@ -24893,7 +25038,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24905,7 +25050,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24918,7 +25063,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{352}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{354}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -25145,7 +25290,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25157,7 +25302,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25170,7 +25315,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{353}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{355}
 }
 
 func (x *Machine) GetSystem() string {
@@ -25230,7 +25375,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25242,7 +25387,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25255,7 +25400,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{354}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{356}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -25357,7 +25502,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25369,7 +25514,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25382,7 +25527,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{355}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{357}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -25452,7 +25597,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25464,7 +25609,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25477,7 +25622,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{356}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{358}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -25554,7 +25699,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25566,7 +25711,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25579,7 +25724,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{357}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{359}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -25614,7 +25759,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25626,7 +25771,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25639,7 +25784,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{358}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{360}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -25664,7 +25809,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25676,7 +25821,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25689,7 +25834,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{359}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{361}
 }
 
 type DoctorRequest struct {
@@ -25700,7 +25845,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25712,7 +25857,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25725,7 +25870,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{360}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{362}
 }
 
 type DoctorResponse struct {
@@ -25738,7 +25883,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25750,7 +25895,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25763,7 +25908,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{361}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -25792,7 +25937,7 @@ type MeshNode struct {
 
 func (x *MeshNode) Reset() {
 	*x = MeshNode{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25804,7 +25949,7 @@ func (x *MeshNode) String() string {
 func (*MeshNode) ProtoMessage() {}
 
 func (x *MeshNode) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25817,7 +25962,7 @@ func (x *MeshNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshNode.ProtoReflect.Descriptor instead.
 func (*MeshNode) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{362}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{364}
 }
 
 func (x *MeshNode) GetKey() []byte {
@@ -25858,7 +26003,7 @@ type Way struct {
 
 func (x *Way) Reset() {
 	*x = Way{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25870,7 +26015,7 @@ func (x *Way) String() string {
 func (*Way) ProtoMessage() {}
 
 func (x *Way) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25883,7 +26028,7 @@ func (x *Way) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Way.ProtoReflect.Descriptor instead.
 func (*Way) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365}
 }
 
 func (x *Way) GetNode() string {
@@ -25951,7 +26096,7 @@ type EnableMeshRequest struct {
 
 func (x *EnableMeshRequest) Reset() {
 	*x = EnableMeshRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25963,7 +26108,7 @@ func (x *EnableMeshRequest) String() string {
 func (*EnableMeshRequest) ProtoMessage() {}
 
 func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25976,7 +26121,7 @@ func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshRequest.ProtoReflect.Descriptor instead.
 func (*EnableMeshRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{364}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{366}
 }
 
 func (x *EnableMeshRequest) GetLook() bool {
@@ -25995,7 +26140,7 @@ type EnableMeshResponse struct {
 
 func (x *EnableMeshResponse) Reset() {
 	*x = EnableMeshResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26007,7 +26152,7 @@ func (x *EnableMeshResponse) String() string {
 func (*EnableMeshResponse) ProtoMessage() {}
 
 func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26020,7 +26165,7 @@ func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshResponse.ProtoReflect.Descriptor instead.
 func (*EnableMeshResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{367}
 }
 
 func (x *EnableMeshResponse) GetOutside() []*EnableMeshResponse_Outside {
@@ -26041,7 +26186,7 @@ type LANReport_Device struct {
 
 func (x *LANReport_Device) Reset() {
 	*x = LANReport_Device{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26053,7 +26198,7 @@ func (x *LANReport_Device) String() string {
 func (*LANReport_Device) ProtoMessage() {}
 
 func (x *LANReport_Device) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26094,7 +26239,7 @@ type LANReport_Taken struct {
 
 func (x *LANReport_Taken) Reset() {
 	*x = LANReport_Taken{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26106,7 +26251,7 @@ func (x *LANReport_Taken) String() string {
 func (*LANReport_Taken) ProtoMessage() {}
 
 func (x *LANReport_Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26151,7 +26296,7 @@ type Runs_Run struct {
 
 func (x *Runs_Run) Reset() {
 	*x = Runs_Run{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26163,7 +26308,7 @@ func (x *Runs_Run) String() string {
 func (*Runs_Run) ProtoMessage() {}
 
 func (x *Runs_Run) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26245,7 +26390,7 @@ type Outside_Server struct {
 
 func (x *Outside_Server) Reset() {
 	*x = Outside_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26257,7 +26402,7 @@ func (x *Outside_Server) String() string {
 func (*Outside_Server) ProtoMessage() {}
 
 func (x *Outside_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26340,7 +26485,7 @@ type Outside_StandIn struct {
 
 func (x *Outside_StandIn) Reset() {
 	*x = Outside_StandIn{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26352,7 +26497,7 @@ func (x *Outside_StandIn) String() string {
 func (*Outside_StandIn) ProtoMessage() {}
 
 func (x *Outside_StandIn) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26392,7 +26537,7 @@ type Outside_FailedLookup struct {
 
 func (x *Outside_FailedLookup) Reset() {
 	*x = Outside_FailedLookup{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26404,7 +26549,7 @@ func (x *Outside_FailedLookup) String() string {
 func (*Outside_FailedLookup) ProtoMessage() {}
 
 func (x *Outside_FailedLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26446,7 +26591,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26458,7 +26603,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26513,7 +26658,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26525,7 +26670,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26572,7 +26717,7 @@ type NameScope_Private struct {
 
 func (x *NameScope_Private) Reset() {
 	*x = NameScope_Private{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26584,7 +26729,7 @@ func (x *NameScope_Private) String() string {
 func (*NameScope_Private) ProtoMessage() {}
 
 func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26624,7 +26769,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26636,7 +26781,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26649,7 +26794,7 @@ func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus_Obstacle.ProtoReflect.Descriptor instead.
 func (*AddressStatus_Obstacle) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126, 0}
 }
 
 func (x *AddressStatus_Obstacle) GetNode() string {
@@ -26678,7 +26823,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26690,7 +26835,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26703,7 +26848,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -26746,7 +26891,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26758,7 +26903,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26771,7 +26916,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -26812,7 +26957,7 @@ type AssignmentsResponse_Dismissal struct {
 
 func (x *AssignmentsResponse_Dismissal) Reset() {
 	*x = AssignmentsResponse_Dismissal{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[410]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[412]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26824,7 +26969,7 @@ func (x *AssignmentsResponse_Dismissal) String() string {
 func (*AssignmentsResponse_Dismissal) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Dismissal) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[410]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[412]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26837,7 +26982,7 @@ func (x *AssignmentsResponse_Dismissal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Dismissal.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Dismissal) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 0}
 }
 
 func (x *AssignmentsResponse_Dismissal) GetTask() string {
@@ -26864,7 +27009,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26876,7 +27021,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26889,7 +27034,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 1}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -26917,7 +27062,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26929,7 +27074,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26942,7 +27087,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227, 6}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229, 6}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -26984,7 +27129,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26996,7 +27141,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[419]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27009,7 +27154,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -27089,7 +27234,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27101,7 +27246,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27114,7 +27259,7 @@ func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Queued.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Queued) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245, 0}
 }
 
 func (x *ListVolumesResponse_Queued) GetService() string {
@@ -27168,7 +27313,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27180,7 +27325,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27193,7 +27338,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245, 1}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -27245,7 +27390,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[425]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27257,7 +27402,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[425]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27270,7 +27415,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -27319,7 +27464,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[426]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27331,7 +27476,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[426]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27344,7 +27489,7 @@ func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Guard.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Guard) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249, 0}
 }
 
 func (x *SyncVolumesResponse_Guard) GetName() string {
@@ -27374,7 +27519,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[427]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27386,7 +27531,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[427]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27399,7 +27544,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249, 1}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -27445,7 +27590,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[425]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[428]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27457,7 +27602,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[425]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[428]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27470,7 +27615,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -27537,7 +27682,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[426]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27549,7 +27694,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[426]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27562,7 +27707,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -27611,7 +27756,7 @@ type AttemptResponse_Result struct {
 
 func (x *AttemptResponse_Result) Reset() {
 	*x = AttemptResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[428]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27623,7 +27768,7 @@ func (x *AttemptResponse_Result) String() string {
 func (*AttemptResponse_Result) ProtoMessage() {}
 
 func (x *AttemptResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[428]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27636,7 +27781,7 @@ func (x *AttemptResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptResponse_Result.ProtoReflect.Descriptor instead.
 func (*AttemptResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262, 0}
 }
 
 func (x *AttemptResponse_Result) GetNumber() uint32 {
@@ -27674,7 +27819,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[432]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27686,7 +27831,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[432]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27699,7 +27844,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -27756,7 +27901,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[430]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27768,7 +27913,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[430]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27781,7 +27926,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -27845,7 +27990,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[432]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[435]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27857,7 +28002,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[432]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[435]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27870,7 +28015,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -28055,7 +28200,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[436]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28067,7 +28212,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[436]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28080,7 +28225,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -28124,7 +28269,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28136,7 +28281,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28149,7 +28294,7 @@ func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Machine.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281, 2}
 }
 
 func (x *StatsResponse_Machine) GetCpus() uint32 {
@@ -28198,7 +28343,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[436]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28210,7 +28355,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[436]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28223,7 +28368,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -28260,7 +28405,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[440]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28272,7 +28417,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[440]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28285,7 +28430,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -28346,7 +28491,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[438]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28358,7 +28503,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[438]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28371,7 +28516,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -28489,7 +28634,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28501,7 +28646,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28514,7 +28659,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -28546,7 +28691,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[440]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28558,7 +28703,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[440]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28571,7 +28716,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -28633,7 +28778,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[444]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28645,7 +28790,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[444]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28658,7 +28803,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -28689,7 +28834,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[448]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[451]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28701,7 +28846,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[448]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[451]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28714,7 +28859,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{361, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -28774,7 +28919,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[449]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28786,7 +28931,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[449]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28799,7 +28944,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{361, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -28861,7 +29006,7 @@ type EnableMeshResponse_Outside struct {
 
 func (x *EnableMeshResponse_Outside) Reset() {
 	*x = EnableMeshResponse_Outside{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[450]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28873,7 +29018,7 @@ func (x *EnableMeshResponse_Outside) String() string {
 func (*EnableMeshResponse_Outside) ProtoMessage() {}
 
 func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[450]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28886,7 +29031,7 @@ func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshResponse_Outside.ProtoReflect.Descriptor instead.
 func (*EnableMeshResponse_Outside) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{367, 0}
 }
 
 func (x *EnableMeshResponse_Outside) GetNode() string {
@@ -29190,7 +29335,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bfloating\x18\a \x01(\tR\bfloating\x12\x1f\n" +
 	"\vrange_start\x18\b \x01(\rR\n" +
 	"rangeStart\x12\x1b\n" +
-	"\trange_end\x18\t \x01(\rR\brangeEnd\"\x80\f\n" +
+	"\trange_end\x18\t \x01(\rR\brangeEnd\"\xa4\f\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\x06labels\x18\x02 \x03(\v2!.shoal.v1.ServiceSpec.LabelsEntryR\x06labels\x12\x1a\n" +
@@ -29234,7 +29379,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x11schedule_timezone\x18\xab\x01 \x01(\tR\x10scheduleTimezone\x12*\n" +
 	"\x10schedule_overlap\x18\xac\x01 \x01(\tR\x0fscheduleOverlap\x12(\n" +
 	"\x0fschedule_missed\x18\xad\x01 \x01(\tR\x0escheduleMissed\x12(\n" +
-	"\x0fschedule_paused\x18\xae\x01 \x01(\bR\x0eschedulePaused\x1a9\n" +
+	"\x0fschedule_paused\x18\xae\x01 \x01(\bR\x0eschedulePaused\x12\"\n" +
+	"\fshares_files\x18\xc8\x01 \x01(\bR\vsharesFiles\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x02\n" +
@@ -29462,7 +29608,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05cause\x18\x06 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\"6\n" +
 	"\x04VIPs\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
-	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xf6\b\n" +
+	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\x9c\t\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x04spec\x18\x02 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\"\n" +
@@ -29501,7 +29647,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vnext_run_ms\x18\xab\x01 \x01(\x03R\tnextRunMs\x12\x1e\n" +
 	"\n" +
 	"overrun_ms\x18\xac\x01 \x01(\x03R\toverrunMs\x12$\n" +
-	"\rschedule_zone\x18\xad\x01 \x01(\tR\fscheduleZone\x12\x1b\n" +
+	"\rschedule_zone\x18\xad\x01 \x01(\tR\fscheduleZone\x12$\n" +
+	"\rkeeps_volumes\x18\xc8\x01 \x01(\bR\fkeepsVolumes\x12\x1b\n" +
 	"\brestored\x18\xae\x01 \x01(\bR\brestored\"\xa5\x01\n" +
 	"\tNameScope\x12\x14\n" +
 	"\x05stack\x18\x01 \x01(\tR\x05stack\x125\n" +
@@ -29562,7 +29709,13 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bStopping\x12\x16\n" +
 	"\x06signal\x18\x01 \x01(\tR\x06signal\x12\x1e\n" +
 	"\bgrace_ns\x18\x02 \x01(\x03H\x00R\agraceNs\x88\x01\x01B\v\n" +
-	"\t_grace_ns\"\xd1\x06\n" +
+	"\t_grace_ns\"I\n" +
+	"\aStorage\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
+	"\x06volume\x18\x03 \x01(\tR\x06volume\"8\n" +
+	"\vTaskStorage\x12)\n" +
+	"\x06mounts\x18\x01 \x03(\v2\x11.shoal.v1.StorageR\x06mounts\"\xa9\a\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -29591,7 +29744,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"volumeNote\x12+\n" +
 	"\afinding\x18\x16 \x01(\v2\x11.shoal.v1.FindingR\afinding\x12\x16\n" +
 	"\x06docker\x18\x17 \x01(\tR\x06docker\x12\x1c\n" +
-	"\tby_worker\x18\xaa\x01 \x01(\bR\bbyWorker\x12\x13\n" +
+	"\tby_worker\x18\xaa\x01 \x01(\bR\bbyWorker\x12$\n" +
+	"\rkeeps_volumes\x18\xc8\x01 \x01(\bR\fkeepsVolumes\x120\n" +
+	"\tinherited\x18\xc9\x01 \x03(\v2\x11.shoal.v1.StorageR\tinherited\x12\x13\n" +
 	"\x04held\x18\xb4\x01 \x01(\tR\x04held\x12\x1e\n" +
 	"\n" +
 	"asks_first\x18\xb5\x01 \x01(\bR\tasksFirst\"\x82\x01\n" +
@@ -30442,7 +30597,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xe5\x12\n" +
+	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xf9\x13\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
 	"\x05tasks\x18\x02 \x03(\v2\".shoal.v1.ReportRequest.TasksEntryR\x05tasks\x12\x1d\n" +
@@ -30501,7 +30656,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"mesh_waits\x18\x8e\x01 \x01(\tR\tmeshWaits\x12\x1e\n" +
 	"\n" +
-	"disk_fault\x18\xaf\x01 \x01(\tR\tdiskFault\x1aN\n" +
+	"disk_fault\x18\xaf\x01 \x01(\tR\tdiskFault\x12?\n" +
+	"\astorage\x18\xc8\x01 \x03(\v2$.shoal.v1.ReportRequest.StorageEntryR\astorage\x1aN\n" +
 	"\n" +
 	"TasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
@@ -30524,7 +30680,10 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05Fault\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\tR\x06object\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12%\n" +
-	"\x05cause\x18\x03 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\"j\n" +
+	"\x05cause\x18\x03 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x1aQ\n" +
+	"\fStorageEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.shoal.v1.TaskStorageR\x05value:\x028\x01\"j\n" +
 	"\tHeldImage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x19\n" +
@@ -31609,7 +31768,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 451)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 454)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -31671,414 +31830,417 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*Attachment)(nil),                        // 57: shoal.v1.Attachment
 	(*TaskStatus)(nil),                        // 58: shoal.v1.TaskStatus
 	(*Stopping)(nil),                          // 59: shoal.v1.Stopping
-	(*Task)(nil),                              // 60: shoal.v1.Task
-	(*CutOff)(nil),                            // 61: shoal.v1.CutOff
-	(*NodeInfo)(nil),                          // 62: shoal.v1.NodeInfo
-	(*Cluster)(nil),                           // 63: shoal.v1.Cluster
-	(*ClusterSettings)(nil),                   // 64: shoal.v1.ClusterSettings
-	(*ShowClusterRequest)(nil),                // 65: shoal.v1.ShowClusterRequest
-	(*ShowClusterResponse)(nil),               // 66: shoal.v1.ShowClusterResponse
-	(*SetAutolockRequest)(nil),                // 67: shoal.v1.SetAutolockRequest
-	(*SetAutolockResponse)(nil),               // 68: shoal.v1.SetAutolockResponse
-	(*UpdateClusterRequest)(nil),              // 69: shoal.v1.UpdateClusterRequest
-	(*UpdateClusterResponse)(nil),             // 70: shoal.v1.UpdateClusterResponse
-	(*ChangeOwnTaskRequest)(nil),              // 71: shoal.v1.ChangeOwnTaskRequest
-	(*ChangeOwnTaskResponse)(nil),             // 72: shoal.v1.ChangeOwnTaskResponse
-	(*ChangeOwnNetworkRequest)(nil),           // 73: shoal.v1.ChangeOwnNetworkRequest
-	(*ChangeOwnNetworkResponse)(nil),          // 74: shoal.v1.ChangeOwnNetworkResponse
-	(*ListOwnNetworksRequest)(nil),            // 75: shoal.v1.ListOwnNetworksRequest
-	(*ListOwnNetworksResponse)(nil),           // 76: shoal.v1.ListOwnNetworksResponse
-	(*AskedNetwork)(nil),                      // 77: shoal.v1.AskedNetwork
-	(*RemoteChange)(nil),                      // 78: shoal.v1.RemoteChange
-	(*NoteRemoteChangeRequest)(nil),           // 79: shoal.v1.NoteRemoteChangeRequest
-	(*NoteRemoteChangeResponse)(nil),          // 80: shoal.v1.NoteRemoteChangeResponse
-	(*User)(nil),                              // 81: shoal.v1.User
-	(*CredentialRequest)(nil),                 // 82: shoal.v1.CredentialRequest
-	(*UserKey)(nil),                           // 83: shoal.v1.UserKey
-	(*CreateUserRequest)(nil),                 // 84: shoal.v1.CreateUserRequest
-	(*CreateUserResponse)(nil),                // 85: shoal.v1.CreateUserResponse
-	(*UpdateUserRequest)(nil),                 // 86: shoal.v1.UpdateUserRequest
-	(*UpdateUserResponse)(nil),                // 87: shoal.v1.UpdateUserResponse
-	(*ListUsersRequest)(nil),                  // 88: shoal.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),                 // 89: shoal.v1.ListUsersResponse
-	(*RemoveUserRequest)(nil),                 // 90: shoal.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),                // 91: shoal.v1.RemoveUserResponse
-	(*AcceptInvitationRequest)(nil),           // 92: shoal.v1.AcceptInvitationRequest
-	(*RenewLoginRequest)(nil),                 // 93: shoal.v1.RenewLoginRequest
-	(*Login)(nil),                             // 94: shoal.v1.Login
-	(*ShowLoginRequest)(nil),                  // 95: shoal.v1.ShowLoginRequest
-	(*ShowLoginResponse)(nil),                 // 96: shoal.v1.ShowLoginResponse
-	(*ShowPageTokenRequest)(nil),              // 97: shoal.v1.ShowPageTokenRequest
-	(*ShowPageTokenResponse)(nil),             // 98: shoal.v1.ShowPageTokenResponse
-	(*CheckPageTokenRequest)(nil),             // 99: shoal.v1.CheckPageTokenRequest
-	(*CheckPageTokenResponse)(nil),            // 100: shoal.v1.CheckPageTokenResponse
-	(*Actor)(nil),                             // 101: shoal.v1.Actor
-	(*AuditEntry)(nil),                        // 102: shoal.v1.AuditEntry
-	(*ListAuditRequest)(nil),                  // 103: shoal.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),                 // 104: shoal.v1.ListAuditResponse
-	(*RecordAuditRequest)(nil),                // 105: shoal.v1.RecordAuditRequest
-	(*RecordAuditResponse)(nil),               // 106: shoal.v1.RecordAuditResponse
-	(*AuthorizeRequest)(nil),                  // 107: shoal.v1.AuthorizeRequest
-	(*AuthorizeResponse)(nil),                 // 108: shoal.v1.AuthorizeResponse
-	(*ImageRights)(nil),                       // 109: shoal.v1.ImageRights
-	(*ReadViewRequest)(nil),                   // 110: shoal.v1.ReadViewRequest
-	(*ReadViewResponse)(nil),                  // 111: shoal.v1.ReadViewResponse
-	(*CreateNetworkRequest)(nil),              // 112: shoal.v1.CreateNetworkRequest
-	(*CreateNetworkResponse)(nil),             // 113: shoal.v1.CreateNetworkResponse
-	(*ListNetworksRequest)(nil),               // 114: shoal.v1.ListNetworksRequest
-	(*ListNetworksResponse)(nil),              // 115: shoal.v1.ListNetworksResponse
-	(*RemoveNetworkRequest)(nil),              // 116: shoal.v1.RemoveNetworkRequest
-	(*RemoveNetworkResponse)(nil),             // 117: shoal.v1.RemoveNetworkResponse
-	(*UpdateNetworkRequest)(nil),              // 118: shoal.v1.UpdateNetworkRequest
-	(*UpdateNetworkResponse)(nil),             // 119: shoal.v1.UpdateNetworkResponse
-	(*EncryptNetworkRequest)(nil),             // 120: shoal.v1.EncryptNetworkRequest
-	(*EncryptNetworkResponse)(nil),            // 121: shoal.v1.EncryptNetworkResponse
-	(*EncryptClusterRequest)(nil),             // 122: shoal.v1.EncryptClusterRequest
-	(*EncryptClusterResponse)(nil),            // 123: shoal.v1.EncryptClusterResponse
-	(*Address)(nil),                           // 124: shoal.v1.Address
-	(*AddressStatus)(nil),                     // 125: shoal.v1.AddressStatus
-	(*AddressState)(nil),                      // 126: shoal.v1.AddressState
-	(*CreateAddressRequest)(nil),              // 127: shoal.v1.CreateAddressRequest
-	(*CreateAddressResponse)(nil),             // 128: shoal.v1.CreateAddressResponse
-	(*UpdateAddressRequest)(nil),              // 129: shoal.v1.UpdateAddressRequest
-	(*UpdateAddressResponse)(nil),             // 130: shoal.v1.UpdateAddressResponse
-	(*MoveAddressRequest)(nil),                // 131: shoal.v1.MoveAddressRequest
-	(*MoveAddressResponse)(nil),               // 132: shoal.v1.MoveAddressResponse
-	(*ListAddressesRequest)(nil),              // 133: shoal.v1.ListAddressesRequest
-	(*ListAddressesResponse)(nil),             // 134: shoal.v1.ListAddressesResponse
-	(*RemoveAddressRequest)(nil),              // 135: shoal.v1.RemoveAddressRequest
-	(*RemoveAddressResponse)(nil),             // 136: shoal.v1.RemoveAddressResponse
-	(*ConnectNetworkRequest)(nil),             // 137: shoal.v1.ConnectNetworkRequest
-	(*ConnectNetworkResponse)(nil),            // 138: shoal.v1.ConnectNetworkResponse
-	(*DisconnectNetworkRequest)(nil),          // 139: shoal.v1.DisconnectNetworkRequest
-	(*DisconnectNetworkResponse)(nil),         // 140: shoal.v1.DisconnectNetworkResponse
-	(*WatchRequest)(nil),                      // 141: shoal.v1.WatchRequest
-	(*WatchResponse)(nil),                     // 142: shoal.v1.WatchResponse
-	(*EventsRequest)(nil),                     // 143: shoal.v1.EventsRequest
-	(*Event)(nil),                             // 144: shoal.v1.Event
-	(*CreateServiceRequest)(nil),              // 145: shoal.v1.CreateServiceRequest
-	(*CreateServiceResponse)(nil),             // 146: shoal.v1.CreateServiceResponse
-	(*UpdateServiceRequest)(nil),              // 147: shoal.v1.UpdateServiceRequest
-	(*UpdateServiceResponse)(nil),             // 148: shoal.v1.UpdateServiceResponse
-	(*ListServicesRequest)(nil),               // 149: shoal.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),              // 150: shoal.v1.ListServicesResponse
-	(*RemoveServiceRequest)(nil),              // 151: shoal.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),             // 152: shoal.v1.RemoveServiceResponse
-	(*CreateTaskRequest)(nil),                 // 153: shoal.v1.CreateTaskRequest
-	(*CreateTaskResponse)(nil),                // 154: shoal.v1.CreateTaskResponse
-	(*ListTasksRequest)(nil),                  // 155: shoal.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),                 // 156: shoal.v1.ListTasksResponse
-	(*StopTaskRequest)(nil),                   // 157: shoal.v1.StopTaskRequest
-	(*StopTaskResponse)(nil),                  // 158: shoal.v1.StopTaskResponse
-	(*StartTaskRequest)(nil),                  // 159: shoal.v1.StartTaskRequest
-	(*StartTaskResponse)(nil),                 // 160: shoal.v1.StartTaskResponse
-	(*RenameTaskRequest)(nil),                 // 161: shoal.v1.RenameTaskRequest
-	(*RenameTaskResponse)(nil),                // 162: shoal.v1.RenameTaskResponse
-	(*UpdateTaskRequest)(nil),                 // 163: shoal.v1.UpdateTaskRequest
-	(*ListAttachableRequest)(nil),             // 164: shoal.v1.ListAttachableRequest
-	(*ListAttachableResponse)(nil),            // 165: shoal.v1.ListAttachableResponse
-	(*ListAttachedRequest)(nil),               // 166: shoal.v1.ListAttachedRequest
-	(*ListAttachedResponse)(nil),              // 167: shoal.v1.ListAttachedResponse
-	(*ChangeAttachedRequest)(nil),             // 168: shoal.v1.ChangeAttachedRequest
-	(*ChangeAttachedResponse)(nil),            // 169: shoal.v1.ChangeAttachedResponse
-	(*OfferAddressRequest)(nil),               // 170: shoal.v1.OfferAddressRequest
-	(*OfferAddressResponse)(nil),              // 171: shoal.v1.OfferAddressResponse
-	(*Attached)(nil),                          // 172: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),                // 173: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),                  // 174: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),                 // 175: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),                 // 176: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),                // 177: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),                 // 178: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),                // 179: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),                   // 180: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),                  // 181: shoal.v1.JoinNodeResponse
-	(*AdoptRequest)(nil),                      // 182: shoal.v1.AdoptRequest
-	(*AdoptResponse)(nil),                     // 183: shoal.v1.AdoptResponse
-	(*Certificate)(nil),                       // 184: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),           // 185: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),          // 186: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                              // 187: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),                  // 188: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),                 // 189: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),                  // 190: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),                 // 191: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),                // 192: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),               // 193: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),                     // 194: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),                    // 195: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),                  // 196: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),                 // 197: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),                   // 198: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),                  // 199: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),               // 200: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),              // 201: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),                 // 202: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),                // 203: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),                 // 204: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),                // 205: shoal.v1.UpdateBlobResponse
-	(*ReplaceBlobRequest)(nil),                // 206: shoal.v1.ReplaceBlobRequest
-	(*ReplaceBlobResponse)(nil),               // 207: shoal.v1.ReplaceBlobResponse
-	(*ListBlobsRequest)(nil),                  // 208: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),                 // 209: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),                 // 210: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),                // 211: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),                  // 212: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),                 // 213: shoal.v1.TaskBlobsResponse
-	(*RenewLeasesRequest)(nil),                // 214: shoal.v1.RenewLeasesRequest
-	(*RenewLeasesResponse)(nil),               // 215: shoal.v1.RenewLeasesResponse
-	(*Change)(nil),                            // 216: shoal.v1.Change
-	(*DeployNeed)(nil),                        // 217: shoal.v1.DeployNeed
-	(*NoteDeployRequest)(nil),                 // 218: shoal.v1.NoteDeployRequest
-	(*NoteDeployResponse)(nil),                // 219: shoal.v1.NoteDeployResponse
-	(*ShowFormerDeployRequest)(nil),           // 220: shoal.v1.ShowFormerDeployRequest
-	(*ShowFormerDeployResponse)(nil),          // 221: shoal.v1.ShowFormerDeployResponse
-	(*CheckChangesRequest)(nil),               // 222: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),              // 223: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),                // 224: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),               // 225: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                             // 226: shoal.v1.Trust
-	(*GossipKey)(nil),                         // 227: shoal.v1.GossipKey
-	(*ReportRequest)(nil),                     // 228: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                         // 229: shoal.v1.HeldImage
-	(*ReportResponse)(nil),                    // 230: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),             // 231: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),            // 232: shoal.v1.CheckEndpointsResponse
-	(*ImageNeed)(nil),                         // 233: shoal.v1.ImageNeed
-	(*CheckImagesRequest)(nil),                // 234: shoal.v1.CheckImagesRequest
-	(*CheckImagesResponse)(nil),               // 235: shoal.v1.CheckImagesResponse
-	(*ListImageNeedsRequest)(nil),             // 236: shoal.v1.ListImageNeedsRequest
-	(*ListImageNeedsResponse)(nil),            // 237: shoal.v1.ListImageNeedsResponse
-	(*FindImageRequest)(nil),                  // 238: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),                 // 239: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                        // 240: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                        // 241: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),                     // 242: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),                // 243: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),               // 244: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),                 // 245: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),                // 246: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),                // 247: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),               // 248: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),                   // 249: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),                  // 250: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),                 // 251: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),                // 252: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                      // 253: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),                     // 254: shoal.v1.FlowsResponse
-	(*EvidenceRequest)(nil),                   // 255: shoal.v1.EvidenceRequest
-	(*EvidenceResponse)(nil),                  // 256: shoal.v1.EvidenceResponse
-	(*SeenEnds)(nil),                          // 257: shoal.v1.SeenEnds
-	(*SeenConnection)(nil),                    // 258: shoal.v1.SeenConnection
-	(*SeenWay)(nil),                           // 259: shoal.v1.SeenWay
-	(*AttemptRequest)(nil),                    // 260: shoal.v1.AttemptRequest
-	(*AttemptResponse)(nil),                   // 261: shoal.v1.AttemptResponse
-	(*Flow)(nil),                              // 262: shoal.v1.Flow
-	(*TraceRequest)(nil),                      // 263: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                      // 264: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),                     // 265: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                       // 266: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),                     // 267: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                      // 268: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),                     // 269: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),                 // 270: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),                // 271: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                         // 272: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),                // 273: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),               // 274: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),              // 275: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),             // 276: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),                 // 277: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),                // 278: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                      // 279: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),                     // 280: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),                     // 281: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),                    // 282: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                       // 283: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),                     // 284: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),                    // 285: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                      // 286: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                       // 287: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                      // 288: shoal.v1.LogsResponse
-	(*CopySource)(nil),                        // 289: shoal.v1.CopySource
-	(*CopyRequest)(nil),                       // 290: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                      // 291: shoal.v1.CopyResponse
-	(*ForwardRequest)(nil),                    // 292: shoal.v1.ForwardRequest
-	(*ForwardResponse)(nil),                   // 293: shoal.v1.ForwardResponse
-	(*KillRequest)(nil),                       // 294: shoal.v1.KillRequest
-	(*KillResponse)(nil),                      // 295: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                      // 296: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),                     // 297: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                      // 298: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),                     // 299: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),                    // 300: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),                   // 301: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),                     // 302: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),                    // 303: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),                     // 304: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),                    // 305: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                        // 306: shoal.v1.TopRequest
-	(*TopResponse)(nil),                       // 307: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                       // 308: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                      // 309: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),               // 310: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),              // 311: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                             // 312: shoal.v1.Image
-	(*ImageListRequest)(nil),                  // 313: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),                 // 314: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),                  // 315: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),                 // 316: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),                     // 317: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),                  // 318: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),                 // 319: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),               // 320: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),              // 321: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),                // 322: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),                 // 323: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),               // 324: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),               // 325: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),              // 326: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),                  // 327: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),                 // 328: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),                   // 329: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),                  // 330: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),                  // 331: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),                 // 332: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),                 // 333: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),                  // 334: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),                 // 335: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                            // 336: shoal.v1.Volume
-	(*VolumeListRequest)(nil),                 // 337: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 338: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 339: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 340: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 341: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 342: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 343: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 344: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 345: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 346: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 347: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 348: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),            // 349: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 350: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 351: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 352: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 353: shoal.v1.InfoResponse
-	(*Machine)(nil),                           // 354: shoal.v1.Machine
-	(*InitRequest)(nil),                       // 355: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 356: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 357: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 358: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 359: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 360: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 361: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 362: shoal.v1.DoctorResponse
-	(*MeshNode)(nil),                          // 363: shoal.v1.MeshNode
-	(*Way)(nil),                               // 364: shoal.v1.Way
-	(*EnableMeshRequest)(nil),                 // 365: shoal.v1.EnableMeshRequest
-	(*EnableMeshResponse)(nil),                // 366: shoal.v1.EnableMeshResponse
-	nil,                                       // 367: shoal.v1.Network.LabelsEntry
-	nil,                                       // 368: shoal.v1.Network.OptionsEntry
-	nil,                                       // 369: shoal.v1.Network.ReservedEntry
-	nil,                                       // 370: shoal.v1.Network.IpamOptionsEntry
-	nil,                                       // 371: shoal.v1.Network.ConfigsEntry
-	nil,                                       // 372: shoal.v1.Network.ParentsEntry
-	nil,                                       // 373: shoal.v1.NetworkConfig.ReservedEntry
-	nil,                                       // 374: shoal.v1.NetworkConfig.OptionsEntry
-	(*LANReport_Device)(nil),                  // 375: shoal.v1.LANReport.Device
-	(*LANReport_Taken)(nil),                   // 376: shoal.v1.LANReport.Taken
-	nil,                                       // 377: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 378: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 379: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 380: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 381: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 382: shoal.v1.ServiceSpec.LabelsEntry
-	(*Runs_Run)(nil),                          // 383: shoal.v1.Runs.Run
-	(*Outside_Server)(nil),                    // 384: shoal.v1.Outside.Server
-	(*Outside_StandIn)(nil),                   // 385: shoal.v1.Outside.StandIn
-	(*Outside_FailedLookup)(nil),              // 386: shoal.v1.Outside.FailedLookup
-	(*ProxyCertificatesResponse_Host)(nil),    // 387: shoal.v1.ProxyCertificatesResponse.Host
-	nil,                                       // 388: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	(*ProxyChallengesResponse_Challenge)(nil), // 389: shoal.v1.ProxyChallengesResponse.Challenge
-	(*NameScope_Private)(nil),                 // 390: shoal.v1.NameScope.Private
-	nil,                                       // 391: shoal.v1.Cause.ArgsEntry
-	nil,                                       // 392: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                       // 393: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                       // 394: shoal.v1.AskedNetwork.OptionsEntry
-	nil,                                       // 395: shoal.v1.User.QuotaEntry
-	nil,                                       // 396: shoal.v1.User.UsedEntry
-	nil,                                       // 397: shoal.v1.UpdateUserRequest.SetQuotaEntry
-	nil,                                       // 398: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                       // 399: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                       // 400: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                       // 401: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	nil,                                       // 402: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),            // 403: shoal.v1.AddressStatus.Obstacle
-	nil,                                       // 404: shoal.v1.Event.AttributesEntry
-	nil,                                       // 405: shoal.v1.Attached.LabelsEntry
-	nil,                                       // 406: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	nil,                                       // 407: shoal.v1.JoinNodeResponse.SubnetsEntry
-	(*ShowCAResponse_Root)(nil),               // 408: shoal.v1.ShowCAResponse.Root
-	nil,                                       // 409: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil),       // 410: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Dismissal)(nil),     // 411: shoal.v1.AssignmentsResponse.Dismissal
-	(*AssignmentsResponse_Hosts)(nil),         // 412: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 413: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 414: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 415: shoal.v1.ReportRequest.EncryptingWaitsEntry
-	nil,                                       // 416: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 417: shoal.v1.ReportRequest.CanaryCountsEntry
-	nil,                                       // 418: shoal.v1.ReportRequest.MissedBackendsEntry
-	(*ReportRequest_Fault)(nil),               // 419: shoal.v1.ReportRequest.Fault
-	(*CheckEndpointsRequest_Claim)(nil),       // 420: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 421: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 422: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 423: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 424: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 425: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 426: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 427: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 428: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*AttemptResponse_Result)(nil),            // 429: shoal.v1.AttemptResponse.Result
-	(*TraceResponse_Step)(nil),                // 430: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 431: shoal.v1.LocalTask.Check
-	nil,                                       // 432: shoal.v1.LocalTask.LogOptionsEntry
-	(*StatsResponse_Task)(nil),                // 433: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 434: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 435: shoal.v1.StatsResponse.Machine
-	nil,                                       // 436: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 437: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 438: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 439: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 440: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 441: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 442: shoal.v1.ChangesResponse.Change
-	nil,                                       // 443: shoal.v1.Image.LabelsEntry
-	nil,                                       // 444: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 445: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 446: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 447: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 448: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),              // 449: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 450: shoal.v1.DoctorResponse.Object
-	(*EnableMeshResponse_Outside)(nil),        // 451: shoal.v1.EnableMeshResponse.Outside
+	(*Storage)(nil),                           // 60: shoal.v1.Storage
+	(*TaskStorage)(nil),                       // 61: shoal.v1.TaskStorage
+	(*Task)(nil),                              // 62: shoal.v1.Task
+	(*CutOff)(nil),                            // 63: shoal.v1.CutOff
+	(*NodeInfo)(nil),                          // 64: shoal.v1.NodeInfo
+	(*Cluster)(nil),                           // 65: shoal.v1.Cluster
+	(*ClusterSettings)(nil),                   // 66: shoal.v1.ClusterSettings
+	(*ShowClusterRequest)(nil),                // 67: shoal.v1.ShowClusterRequest
+	(*ShowClusterResponse)(nil),               // 68: shoal.v1.ShowClusterResponse
+	(*SetAutolockRequest)(nil),                // 69: shoal.v1.SetAutolockRequest
+	(*SetAutolockResponse)(nil),               // 70: shoal.v1.SetAutolockResponse
+	(*UpdateClusterRequest)(nil),              // 71: shoal.v1.UpdateClusterRequest
+	(*UpdateClusterResponse)(nil),             // 72: shoal.v1.UpdateClusterResponse
+	(*ChangeOwnTaskRequest)(nil),              // 73: shoal.v1.ChangeOwnTaskRequest
+	(*ChangeOwnTaskResponse)(nil),             // 74: shoal.v1.ChangeOwnTaskResponse
+	(*ChangeOwnNetworkRequest)(nil),           // 75: shoal.v1.ChangeOwnNetworkRequest
+	(*ChangeOwnNetworkResponse)(nil),          // 76: shoal.v1.ChangeOwnNetworkResponse
+	(*ListOwnNetworksRequest)(nil),            // 77: shoal.v1.ListOwnNetworksRequest
+	(*ListOwnNetworksResponse)(nil),           // 78: shoal.v1.ListOwnNetworksResponse
+	(*AskedNetwork)(nil),                      // 79: shoal.v1.AskedNetwork
+	(*RemoteChange)(nil),                      // 80: shoal.v1.RemoteChange
+	(*NoteRemoteChangeRequest)(nil),           // 81: shoal.v1.NoteRemoteChangeRequest
+	(*NoteRemoteChangeResponse)(nil),          // 82: shoal.v1.NoteRemoteChangeResponse
+	(*User)(nil),                              // 83: shoal.v1.User
+	(*CredentialRequest)(nil),                 // 84: shoal.v1.CredentialRequest
+	(*UserKey)(nil),                           // 85: shoal.v1.UserKey
+	(*CreateUserRequest)(nil),                 // 86: shoal.v1.CreateUserRequest
+	(*CreateUserResponse)(nil),                // 87: shoal.v1.CreateUserResponse
+	(*UpdateUserRequest)(nil),                 // 88: shoal.v1.UpdateUserRequest
+	(*UpdateUserResponse)(nil),                // 89: shoal.v1.UpdateUserResponse
+	(*ListUsersRequest)(nil),                  // 90: shoal.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),                 // 91: shoal.v1.ListUsersResponse
+	(*RemoveUserRequest)(nil),                 // 92: shoal.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),                // 93: shoal.v1.RemoveUserResponse
+	(*AcceptInvitationRequest)(nil),           // 94: shoal.v1.AcceptInvitationRequest
+	(*RenewLoginRequest)(nil),                 // 95: shoal.v1.RenewLoginRequest
+	(*Login)(nil),                             // 96: shoal.v1.Login
+	(*ShowLoginRequest)(nil),                  // 97: shoal.v1.ShowLoginRequest
+	(*ShowLoginResponse)(nil),                 // 98: shoal.v1.ShowLoginResponse
+	(*ShowPageTokenRequest)(nil),              // 99: shoal.v1.ShowPageTokenRequest
+	(*ShowPageTokenResponse)(nil),             // 100: shoal.v1.ShowPageTokenResponse
+	(*CheckPageTokenRequest)(nil),             // 101: shoal.v1.CheckPageTokenRequest
+	(*CheckPageTokenResponse)(nil),            // 102: shoal.v1.CheckPageTokenResponse
+	(*Actor)(nil),                             // 103: shoal.v1.Actor
+	(*AuditEntry)(nil),                        // 104: shoal.v1.AuditEntry
+	(*ListAuditRequest)(nil),                  // 105: shoal.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),                 // 106: shoal.v1.ListAuditResponse
+	(*RecordAuditRequest)(nil),                // 107: shoal.v1.RecordAuditRequest
+	(*RecordAuditResponse)(nil),               // 108: shoal.v1.RecordAuditResponse
+	(*AuthorizeRequest)(nil),                  // 109: shoal.v1.AuthorizeRequest
+	(*AuthorizeResponse)(nil),                 // 110: shoal.v1.AuthorizeResponse
+	(*ImageRights)(nil),                       // 111: shoal.v1.ImageRights
+	(*ReadViewRequest)(nil),                   // 112: shoal.v1.ReadViewRequest
+	(*ReadViewResponse)(nil),                  // 113: shoal.v1.ReadViewResponse
+	(*CreateNetworkRequest)(nil),              // 114: shoal.v1.CreateNetworkRequest
+	(*CreateNetworkResponse)(nil),             // 115: shoal.v1.CreateNetworkResponse
+	(*ListNetworksRequest)(nil),               // 116: shoal.v1.ListNetworksRequest
+	(*ListNetworksResponse)(nil),              // 117: shoal.v1.ListNetworksResponse
+	(*RemoveNetworkRequest)(nil),              // 118: shoal.v1.RemoveNetworkRequest
+	(*RemoveNetworkResponse)(nil),             // 119: shoal.v1.RemoveNetworkResponse
+	(*UpdateNetworkRequest)(nil),              // 120: shoal.v1.UpdateNetworkRequest
+	(*UpdateNetworkResponse)(nil),             // 121: shoal.v1.UpdateNetworkResponse
+	(*EncryptNetworkRequest)(nil),             // 122: shoal.v1.EncryptNetworkRequest
+	(*EncryptNetworkResponse)(nil),            // 123: shoal.v1.EncryptNetworkResponse
+	(*EncryptClusterRequest)(nil),             // 124: shoal.v1.EncryptClusterRequest
+	(*EncryptClusterResponse)(nil),            // 125: shoal.v1.EncryptClusterResponse
+	(*Address)(nil),                           // 126: shoal.v1.Address
+	(*AddressStatus)(nil),                     // 127: shoal.v1.AddressStatus
+	(*AddressState)(nil),                      // 128: shoal.v1.AddressState
+	(*CreateAddressRequest)(nil),              // 129: shoal.v1.CreateAddressRequest
+	(*CreateAddressResponse)(nil),             // 130: shoal.v1.CreateAddressResponse
+	(*UpdateAddressRequest)(nil),              // 131: shoal.v1.UpdateAddressRequest
+	(*UpdateAddressResponse)(nil),             // 132: shoal.v1.UpdateAddressResponse
+	(*MoveAddressRequest)(nil),                // 133: shoal.v1.MoveAddressRequest
+	(*MoveAddressResponse)(nil),               // 134: shoal.v1.MoveAddressResponse
+	(*ListAddressesRequest)(nil),              // 135: shoal.v1.ListAddressesRequest
+	(*ListAddressesResponse)(nil),             // 136: shoal.v1.ListAddressesResponse
+	(*RemoveAddressRequest)(nil),              // 137: shoal.v1.RemoveAddressRequest
+	(*RemoveAddressResponse)(nil),             // 138: shoal.v1.RemoveAddressResponse
+	(*ConnectNetworkRequest)(nil),             // 139: shoal.v1.ConnectNetworkRequest
+	(*ConnectNetworkResponse)(nil),            // 140: shoal.v1.ConnectNetworkResponse
+	(*DisconnectNetworkRequest)(nil),          // 141: shoal.v1.DisconnectNetworkRequest
+	(*DisconnectNetworkResponse)(nil),         // 142: shoal.v1.DisconnectNetworkResponse
+	(*WatchRequest)(nil),                      // 143: shoal.v1.WatchRequest
+	(*WatchResponse)(nil),                     // 144: shoal.v1.WatchResponse
+	(*EventsRequest)(nil),                     // 145: shoal.v1.EventsRequest
+	(*Event)(nil),                             // 146: shoal.v1.Event
+	(*CreateServiceRequest)(nil),              // 147: shoal.v1.CreateServiceRequest
+	(*CreateServiceResponse)(nil),             // 148: shoal.v1.CreateServiceResponse
+	(*UpdateServiceRequest)(nil),              // 149: shoal.v1.UpdateServiceRequest
+	(*UpdateServiceResponse)(nil),             // 150: shoal.v1.UpdateServiceResponse
+	(*ListServicesRequest)(nil),               // 151: shoal.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),              // 152: shoal.v1.ListServicesResponse
+	(*RemoveServiceRequest)(nil),              // 153: shoal.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),             // 154: shoal.v1.RemoveServiceResponse
+	(*CreateTaskRequest)(nil),                 // 155: shoal.v1.CreateTaskRequest
+	(*CreateTaskResponse)(nil),                // 156: shoal.v1.CreateTaskResponse
+	(*ListTasksRequest)(nil),                  // 157: shoal.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),                 // 158: shoal.v1.ListTasksResponse
+	(*StopTaskRequest)(nil),                   // 159: shoal.v1.StopTaskRequest
+	(*StopTaskResponse)(nil),                  // 160: shoal.v1.StopTaskResponse
+	(*StartTaskRequest)(nil),                  // 161: shoal.v1.StartTaskRequest
+	(*StartTaskResponse)(nil),                 // 162: shoal.v1.StartTaskResponse
+	(*RenameTaskRequest)(nil),                 // 163: shoal.v1.RenameTaskRequest
+	(*RenameTaskResponse)(nil),                // 164: shoal.v1.RenameTaskResponse
+	(*UpdateTaskRequest)(nil),                 // 165: shoal.v1.UpdateTaskRequest
+	(*ListAttachableRequest)(nil),             // 166: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),            // 167: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),               // 168: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),              // 169: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),             // 170: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),            // 171: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),               // 172: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),              // 173: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                          // 174: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),                // 175: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),                  // 176: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),                 // 177: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),                 // 178: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),                // 179: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),                 // 180: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),                // 181: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),                   // 182: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),                  // 183: shoal.v1.JoinNodeResponse
+	(*AdoptRequest)(nil),                      // 184: shoal.v1.AdoptRequest
+	(*AdoptResponse)(nil),                     // 185: shoal.v1.AdoptResponse
+	(*Certificate)(nil),                       // 186: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),           // 187: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),          // 188: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                              // 189: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),                  // 190: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),                 // 191: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),                  // 192: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),                 // 193: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),                // 194: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),               // 195: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),                     // 196: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),                    // 197: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),                  // 198: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),                 // 199: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),                   // 200: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),                  // 201: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),               // 202: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),              // 203: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),                 // 204: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),                // 205: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),                 // 206: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),                // 207: shoal.v1.UpdateBlobResponse
+	(*ReplaceBlobRequest)(nil),                // 208: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),               // 209: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),                  // 210: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),                 // 211: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),                 // 212: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),                // 213: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),                  // 214: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),                 // 215: shoal.v1.TaskBlobsResponse
+	(*RenewLeasesRequest)(nil),                // 216: shoal.v1.RenewLeasesRequest
+	(*RenewLeasesResponse)(nil),               // 217: shoal.v1.RenewLeasesResponse
+	(*Change)(nil),                            // 218: shoal.v1.Change
+	(*DeployNeed)(nil),                        // 219: shoal.v1.DeployNeed
+	(*NoteDeployRequest)(nil),                 // 220: shoal.v1.NoteDeployRequest
+	(*NoteDeployResponse)(nil),                // 221: shoal.v1.NoteDeployResponse
+	(*ShowFormerDeployRequest)(nil),           // 222: shoal.v1.ShowFormerDeployRequest
+	(*ShowFormerDeployResponse)(nil),          // 223: shoal.v1.ShowFormerDeployResponse
+	(*CheckChangesRequest)(nil),               // 224: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),              // 225: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),                // 226: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),               // 227: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                             // 228: shoal.v1.Trust
+	(*GossipKey)(nil),                         // 229: shoal.v1.GossipKey
+	(*ReportRequest)(nil),                     // 230: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                         // 231: shoal.v1.HeldImage
+	(*ReportResponse)(nil),                    // 232: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),             // 233: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),            // 234: shoal.v1.CheckEndpointsResponse
+	(*ImageNeed)(nil),                         // 235: shoal.v1.ImageNeed
+	(*CheckImagesRequest)(nil),                // 236: shoal.v1.CheckImagesRequest
+	(*CheckImagesResponse)(nil),               // 237: shoal.v1.CheckImagesResponse
+	(*ListImageNeedsRequest)(nil),             // 238: shoal.v1.ListImageNeedsRequest
+	(*ListImageNeedsResponse)(nil),            // 239: shoal.v1.ListImageNeedsResponse
+	(*FindImageRequest)(nil),                  // 240: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 241: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 242: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 243: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),                     // 244: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 245: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 246: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 247: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 248: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 249: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 250: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 251: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 252: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 253: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 254: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 255: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 256: shoal.v1.FlowsResponse
+	(*EvidenceRequest)(nil),                   // 257: shoal.v1.EvidenceRequest
+	(*EvidenceResponse)(nil),                  // 258: shoal.v1.EvidenceResponse
+	(*SeenEnds)(nil),                          // 259: shoal.v1.SeenEnds
+	(*SeenConnection)(nil),                    // 260: shoal.v1.SeenConnection
+	(*SeenWay)(nil),                           // 261: shoal.v1.SeenWay
+	(*AttemptRequest)(nil),                    // 262: shoal.v1.AttemptRequest
+	(*AttemptResponse)(nil),                   // 263: shoal.v1.AttemptResponse
+	(*Flow)(nil),                              // 264: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 265: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 266: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 267: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 268: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 269: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 270: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 271: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 272: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 273: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 274: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 275: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 276: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 277: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 278: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 279: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 280: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 281: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 282: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 283: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 284: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 285: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 286: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 287: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 288: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 289: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 290: shoal.v1.LogsResponse
+	(*CopySource)(nil),                        // 291: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 292: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 293: shoal.v1.CopyResponse
+	(*ForwardRequest)(nil),                    // 294: shoal.v1.ForwardRequest
+	(*ForwardResponse)(nil),                   // 295: shoal.v1.ForwardResponse
+	(*KillRequest)(nil),                       // 296: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 297: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 298: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 299: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 300: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 301: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 302: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 303: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 304: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 305: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 306: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 307: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 308: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 309: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 310: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 311: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 312: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 313: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 314: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 315: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 316: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 317: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 318: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 319: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 320: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 321: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 322: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 323: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 324: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 325: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 326: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 327: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 328: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 329: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),                 // 330: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 331: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 332: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 333: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 334: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 335: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 336: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 337: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 338: shoal.v1.Volume
+	(*VolumeListRequest)(nil),                 // 339: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 340: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 341: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 342: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 343: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 344: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 345: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 346: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 347: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 348: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 349: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 350: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),            // 351: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 352: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 353: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 354: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 355: shoal.v1.InfoResponse
+	(*Machine)(nil),                           // 356: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 357: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 358: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 359: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 360: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 361: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 362: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 363: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 364: shoal.v1.DoctorResponse
+	(*MeshNode)(nil),                          // 365: shoal.v1.MeshNode
+	(*Way)(nil),                               // 366: shoal.v1.Way
+	(*EnableMeshRequest)(nil),                 // 367: shoal.v1.EnableMeshRequest
+	(*EnableMeshResponse)(nil),                // 368: shoal.v1.EnableMeshResponse
+	nil,                                       // 369: shoal.v1.Network.LabelsEntry
+	nil,                                       // 370: shoal.v1.Network.OptionsEntry
+	nil,                                       // 371: shoal.v1.Network.ReservedEntry
+	nil,                                       // 372: shoal.v1.Network.IpamOptionsEntry
+	nil,                                       // 373: shoal.v1.Network.ConfigsEntry
+	nil,                                       // 374: shoal.v1.Network.ParentsEntry
+	nil,                                       // 375: shoal.v1.NetworkConfig.ReservedEntry
+	nil,                                       // 376: shoal.v1.NetworkConfig.OptionsEntry
+	(*LANReport_Device)(nil),                  // 377: shoal.v1.LANReport.Device
+	(*LANReport_Taken)(nil),                   // 378: shoal.v1.LANReport.Taken
+	nil,                                       // 379: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 380: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 381: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 382: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 383: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 384: shoal.v1.ServiceSpec.LabelsEntry
+	(*Runs_Run)(nil),                          // 385: shoal.v1.Runs.Run
+	(*Outside_Server)(nil),                    // 386: shoal.v1.Outside.Server
+	(*Outside_StandIn)(nil),                   // 387: shoal.v1.Outside.StandIn
+	(*Outside_FailedLookup)(nil),              // 388: shoal.v1.Outside.FailedLookup
+	(*ProxyCertificatesResponse_Host)(nil),    // 389: shoal.v1.ProxyCertificatesResponse.Host
+	nil,                                       // 390: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	(*ProxyChallengesResponse_Challenge)(nil), // 391: shoal.v1.ProxyChallengesResponse.Challenge
+	(*NameScope_Private)(nil),                 // 392: shoal.v1.NameScope.Private
+	nil,                                       // 393: shoal.v1.Cause.ArgsEntry
+	nil,                                       // 394: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                       // 395: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                       // 396: shoal.v1.AskedNetwork.OptionsEntry
+	nil,                                       // 397: shoal.v1.User.QuotaEntry
+	nil,                                       // 398: shoal.v1.User.UsedEntry
+	nil,                                       // 399: shoal.v1.UpdateUserRequest.SetQuotaEntry
+	nil,                                       // 400: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                       // 401: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                       // 402: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                       // 403: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	nil,                                       // 404: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),            // 405: shoal.v1.AddressStatus.Obstacle
+	nil,                                       // 406: shoal.v1.Event.AttributesEntry
+	nil,                                       // 407: shoal.v1.Attached.LabelsEntry
+	nil,                                       // 408: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	nil,                                       // 409: shoal.v1.JoinNodeResponse.SubnetsEntry
+	(*ShowCAResponse_Root)(nil),               // 410: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 411: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil),       // 412: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Dismissal)(nil),     // 413: shoal.v1.AssignmentsResponse.Dismissal
+	(*AssignmentsResponse_Hosts)(nil),         // 414: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 415: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 416: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 417: shoal.v1.ReportRequest.EncryptingWaitsEntry
+	nil,                                       // 418: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 419: shoal.v1.ReportRequest.CanaryCountsEntry
+	nil,                                       // 420: shoal.v1.ReportRequest.MissedBackendsEntry
+	(*ReportRequest_Fault)(nil),               // 421: shoal.v1.ReportRequest.Fault
+	nil,                                       // 422: shoal.v1.ReportRequest.StorageEntry
+	(*CheckEndpointsRequest_Claim)(nil),       // 423: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 424: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 425: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 426: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 427: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 428: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 429: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 430: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 431: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*AttemptResponse_Result)(nil),            // 432: shoal.v1.AttemptResponse.Result
+	(*TraceResponse_Step)(nil),                // 433: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 434: shoal.v1.LocalTask.Check
+	nil,                                       // 435: shoal.v1.LocalTask.LogOptionsEntry
+	(*StatsResponse_Task)(nil),                // 436: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 437: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 438: shoal.v1.StatsResponse.Machine
+	nil,                                       // 439: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 440: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 441: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 442: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 443: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 444: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 445: shoal.v1.ChangesResponse.Change
+	nil,                                       // 446: shoal.v1.Image.LabelsEntry
+	nil,                                       // 447: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 448: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 449: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 450: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 451: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),              // 452: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 453: shoal.v1.DoctorResponse.Object
+	(*EnableMeshResponse_Outside)(nil),        // 454: shoal.v1.EnableMeshResponse.Outside
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	367, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	368, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	369, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
-	370, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
-	371, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
-	372, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
-	77,  // 6: shoal.v1.Network.asked:type_name -> shoal.v1.AskedNetwork
-	373, // 7: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
-	374, // 8: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
-	112, // 9: shoal.v1.ConfigureNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
-	375, // 10: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
-	376, // 11: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
+	369, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	370, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	371, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	372, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
+	373, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
+	374, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
+	79,  // 6: shoal.v1.Network.asked:type_name -> shoal.v1.AskedNetwork
+	375, // 7: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
+	376, // 8: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
+	114, // 9: shoal.v1.ConfigureNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
+	377, // 10: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
+	378, // 11: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
 	9,   // 12: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	377, // 13: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	379, // 13: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	19,  // 14: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	17,  // 15: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	16,  // 16: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -32086,12 +32248,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	14,  // 18: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	13,  // 19: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	11,  // 20: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	378, // 21: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	380, // 21: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	18,  // 22: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	379, // 23: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	380, // 24: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	381, // 25: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	382, // 26: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	381, // 23: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	382, // 24: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	383, // 25: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	384, // 26: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	10,  // 27: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	12,  // 28: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	20,  // 29: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -32099,9 +32261,9 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	46,  // 31: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
 	46,  // 32: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
 	45,  // 33: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
-	383, // 34: shoal.v1.Runs.last:type_name -> shoal.v1.Runs.Run
-	384, // 35: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
-	386, // 36: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
+	385, // 34: shoal.v1.Runs.last:type_name -> shoal.v1.Runs.Run
+	386, // 35: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
+	388, // 36: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
 	26,  // 37: shoal.v1.Proxy.closed:type_name -> shoal.v1.ClosedPath
 	25,  // 38: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
 	30,  // 39: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
@@ -32111,8 +32273,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	28,  // 43: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
 	27,  // 44: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
 	28,  // 45: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	387, // 46: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	389, // 47: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	389, // 46: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	391, // 47: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
 	21,  // 48: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
 	48,  // 49: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
 	48,  // 50: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
@@ -32128,582 +32290,586 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	24,  // 60: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
 	23,  // 61: shoal.v1.Service.outside:type_name -> shoal.v1.Outside
 	22,  // 62: shoal.v1.Service.runs:type_name -> shoal.v1.Runs
-	390, // 63: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
-	391, // 64: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	392, // 63: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
+	393, // 64: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
 	54,  // 65: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
 	54,  // 66: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
-	12,  // 67: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
-	57,  // 68: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
-	58,  // 69: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
-	20,  // 70: shoal.v1.Task.ports:type_name -> shoal.v1.Port
-	56,  // 71: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
-	59,  // 72: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
-	55,  // 73: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	54,  // 74: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
-	392, // 75: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	393, // 76: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
-	6,   // 77: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	55,  // 78: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
-	61,  // 79: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
-	363, // 80: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
-	364, // 81: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
-	63,  // 82: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
-	64,  // 83: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
-	78,  // 84: shoal.v1.ShowClusterResponse.remote_change:type_name -> shoal.v1.RemoteChange
-	64,  // 85: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
-	157, // 86: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
-	159, // 87: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
-	153, // 88: shoal.v1.ChangeOwnTaskRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	161, // 89: shoal.v1.ChangeOwnTaskRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	163, // 90: shoal.v1.ChangeOwnTaskRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	137, // 91: shoal.v1.ChangeOwnTaskRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	139, // 92: shoal.v1.ChangeOwnTaskRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	60,  // 93: shoal.v1.ChangeOwnTaskResponse.task:type_name -> shoal.v1.Task
-	112, // 94: shoal.v1.ChangeOwnNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
-	1,   // 95: shoal.v1.ChangeOwnNetworkResponse.network:type_name -> shoal.v1.Network
-	1,   // 96: shoal.v1.ListOwnNetworksResponse.networks:type_name -> shoal.v1.Network
-	394, // 97: shoal.v1.AskedNetwork.options:type_name -> shoal.v1.AskedNetwork.OptionsEntry
-	78,  // 98: shoal.v1.NoteRemoteChangeRequest.change:type_name -> shoal.v1.RemoteChange
-	83,  // 99: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	395, // 100: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
-	396, // 101: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
-	81,  // 102: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
-	82,  // 103: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	81,  // 104: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
-	94,  // 105: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
-	81,  // 106: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
-	82,  // 107: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	397, // 108: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
-	81,  // 109: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
-	94,  // 110: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
-	81,  // 111: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
-	81,  // 112: shoal.v1.Login.user:type_name -> shoal.v1.User
-	184, // 113: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
-	81,  // 114: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
-	81,  // 115: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
-	102, // 116: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
-	102, // 117: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
-	101, // 118: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
-	109, // 119: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
-	149, // 120: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
-	155, // 121: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
-	114, // 122: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
-	174, // 123: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	52,  // 124: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
-	60,  // 125: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 126: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
-	62,  // 127: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	398, // 128: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	399, // 129: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	400, // 130: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	401, // 131: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	77,  // 132: shoal.v1.CreateNetworkRequest.asked:type_name -> shoal.v1.AskedNetwork
-	1,   // 133: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
-	1,   // 134: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	1,   // 135: shoal.v1.EncryptNetworkResponse.network:type_name -> shoal.v1.Network
-	402, // 136: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
-	125, // 137: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	403, // 138: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
-	124, // 139: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
-	124, // 140: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
-	124, // 141: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
-	124, // 142: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
-	124, // 143: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
-	124, // 144: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
-	60,  // 145: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	52,  // 146: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	60,  // 147: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	52,  // 148: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	243, // 149: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
-	133, // 150: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
-	174, // 151: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	52,  // 152: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	60,  // 153: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	244, // 154: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
-	134, // 155: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
-	175, // 156: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	404, // 157: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	54,  // 158: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
-	21,  // 159: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	52,  // 160: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	21,  // 161: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	49,  // 162: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
-	52,  // 163: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	52,  // 164: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	12,  // 165: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	10,  // 166: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	20,  // 167: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	60,  // 168: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	60,  // 169: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	59,  // 170: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	59,  // 171: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	60,  // 172: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	60,  // 173: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	16,  // 174: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	172, // 175: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 176: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	11,  // 177: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	60,  // 178: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	153, // 179: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	137, // 180: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	139, // 181: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	161, // 182: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	163, // 183: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	60,  // 184: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	405, // 185: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	10,  // 186: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	60,  // 187: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	62,  // 188: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	406, // 189: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	62,  // 190: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	62,  // 191: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	63,  // 192: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	62,  // 193: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	62,  // 194: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	184, // 195: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	226, // 196: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	187, // 197: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	62,  // 198: shoal.v1.JoinNodeResponse.relays:type_name -> shoal.v1.NodeInfo
-	407, // 199: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
-	1,   // 200: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
-	60,  // 201: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
-	60,  // 202: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
-	184, // 203: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	187, // 204: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	62,  // 205: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	408, // 206: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	408, // 207: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	15,  // 208: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 209: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	409, // 210: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	15,  // 211: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 212: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 213: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 214: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	15,  // 215: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	112, // 216: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	15,  // 217: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	15,  // 218: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	21,  // 219: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	21,  // 220: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	49,  // 221: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	217, // 222: shoal.v1.NoteDeployRequest.needs:type_name -> shoal.v1.DeployNeed
-	21,  // 223: shoal.v1.ShowFormerDeployResponse.services:type_name -> shoal.v1.ServiceSpec
-	15,  // 224: shoal.v1.ShowFormerDeployResponse.blobs:type_name -> shoal.v1.Blob
-	217, // 225: shoal.v1.ShowFormerDeployResponse.needs:type_name -> shoal.v1.DeployNeed
-	216, // 226: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	410, // 227: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	60,  // 228: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 229: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	52,  // 230: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	62,  // 231: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	63,  // 232: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	27,  // 233: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	226, // 234: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	412, // 235: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	124, // 236: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	411, // 237: shoal.v1.AssignmentsResponse.dismissed:type_name -> shoal.v1.AssignmentsResponse.Dismissal
-	227, // 238: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	9,   // 239: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	413, // 240: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	419, // 241: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	414, // 242: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	6,   // 243: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	415, // 244: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
-	229, // 245: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	416, // 246: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	417, // 247: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	5,   // 248: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
-	126, // 249: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	418, // 250: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
-	419, // 251: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	363, // 252: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
-	364, // 253: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
-	420, // 254: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	233, // 255: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	233, // 256: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	240, // 257: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	241, // 258: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	242, // 259: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	422, // 260: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	421, // 261: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	241, // 262: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	240, // 263: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	423, // 264: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	241, // 265: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	425, // 266: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	424, // 267: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	240, // 268: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	425, // 269: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
-	426, // 270: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	427, // 271: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	262, // 272: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	259, // 273: shoal.v1.FlowsResponse.failed:type_name -> shoal.v1.SeenWay
-	258, // 274: shoal.v1.EvidenceResponse.connections:type_name -> shoal.v1.SeenConnection
-	259, // 275: shoal.v1.EvidenceResponse.ways:type_name -> shoal.v1.SeenWay
-	257, // 276: shoal.v1.SeenConnection.ends:type_name -> shoal.v1.SeenEnds
-	430, // 277: shoal.v1.SeenConnection.steps:type_name -> shoal.v1.TraceResponse.Step
-	430, // 278: shoal.v1.SeenConnection.later:type_name -> shoal.v1.TraceResponse.Step
-	258, // 279: shoal.v1.SeenWay.last:type_name -> shoal.v1.SeenConnection
-	429, // 280: shoal.v1.AttemptResponse.results:type_name -> shoal.v1.AttemptResponse.Result
-	266, // 281: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	55,  // 282: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	430, // 283: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	266, // 284: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	54,  // 285: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	60,  // 286: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	272, // 287: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 288: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	60,  // 289: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	431, // 290: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	54,  // 291: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	432, // 292: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
-	144, // 293: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	433, // 294: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	434, // 295: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	435, // 296: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	438, // 297: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	439, // 298: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	440, // 299: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	441, // 300: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	289, // 301: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	54,  // 302: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	16,  // 303: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	442, // 304: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	58,  // 305: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	443, // 306: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	312, // 307: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	317, // 308: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	54,  // 309: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	317, // 310: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	312, // 311: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	444, // 312: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	445, // 313: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	336, // 314: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	240, // 315: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	446, // 316: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	447, // 317: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	336, // 318: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	448, // 319: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	62,  // 320: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	354, // 321: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	62,  // 322: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
-	62,  // 323: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	62,  // 324: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	62,  // 325: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	449, // 326: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	450, // 327: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	451, // 328: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
-	2,   // 329: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
-	385, // 330: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
-	388, // 331: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	58,  // 332: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	55,  // 333: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	48,  // 334: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	54,  // 335: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	428, // 336: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	436, // 337: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	437, // 338: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	289, // 339: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 340: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	54,  // 341: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	112, // 342: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	114, // 343: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	116, // 344: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	118, // 345: shoal.v1.Control.UpdateNetwork:input_type -> shoal.v1.UpdateNetworkRequest
-	120, // 346: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
-	137, // 347: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	139, // 348: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	127, // 349: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	129, // 350: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	131, // 351: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	133, // 352: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	135, // 353: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	145, // 354: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	147, // 355: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	149, // 356: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	151, // 357: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	153, // 358: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	155, // 359: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	157, // 360: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	159, // 361: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	161, // 362: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	163, // 363: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	202, // 364: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	204, // 365: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	206, // 366: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	208, // 367: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	210, // 368: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	212, // 369: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	214, // 370: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	243, // 371: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	245, // 372: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	31,  // 373: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	33,  // 374: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	35,  // 375: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	37,  // 376: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	39,  // 377: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	41,  // 378: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	43,  // 379: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	222, // 380: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	218, // 381: shoal.v1.Control.NoteDeploy:input_type -> shoal.v1.NoteDeployRequest
-	220, // 382: shoal.v1.Control.ShowFormerDeploy:input_type -> shoal.v1.ShowFormerDeployRequest
-	174, // 383: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	176, // 384: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	178, // 385: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	143, // 386: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	141, // 387: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	65,  // 388: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	69,  // 389: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	365, // 390: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
-	190, // 391: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	192, // 392: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	194, // 393: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	198, // 394: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	7,   // 395: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	122, // 396: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
-	67,  // 397: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	196, // 398: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	310, // 399: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	84,  // 400: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	86,  // 401: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	88,  // 402: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	90,  // 403: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	92,  // 404: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	93,  // 405: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	95,  // 406: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	97,  // 407: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	103, // 408: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	99,  // 409: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	105, // 410: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	107, // 411: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	110, // 412: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	185, // 413: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	188, // 414: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	180, // 415: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	182, // 416: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	200, // 417: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	224, // 418: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	228, // 419: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	231, // 420: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	238, // 421: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	234, // 422: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	236, // 423: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	247, // 424: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	164, // 425: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	166, // 426: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	168, // 427: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	3,   // 428: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
-	170, // 429: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	71,  // 430: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	73,  // 431: shoal.v1.Control.ChangeOwnNetwork:input_type -> shoal.v1.ChangeOwnNetworkRequest
-	75,  // 432: shoal.v1.Control.ListOwnNetworks:input_type -> shoal.v1.ListOwnNetworksRequest
-	79,  // 433: shoal.v1.Control.NoteRemoteChange:input_type -> shoal.v1.NoteRemoteChangeRequest
-	313, // 434: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	315, // 435: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	318, // 436: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	320, // 437: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	322, // 438: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	323, // 439: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	325, // 440: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	327, // 441: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	329, // 442: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	331, // 443: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	333, // 444: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	334, // 445: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	275, // 446: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	277, // 447: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	337, // 448: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	339, // 449: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	341, // 450: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	343, // 451: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	345, // 452: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	347, // 453: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	283, // 454: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	284, // 455: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	290, // 456: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	292, // 457: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	287, // 458: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	308, // 459: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	294, // 460: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	296, // 461: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	298, // 462: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	300, // 463: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	302, // 464: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	304, // 465: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	306, // 466: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	268, // 467: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	270, // 468: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	143, // 469: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	273, // 470: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	279, // 471: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	281, // 472: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	263, // 473: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	264, // 474: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	253, // 475: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	255, // 476: shoal.v1.Node.Evidence:input_type -> shoal.v1.EvidenceRequest
-	260, // 477: shoal.v1.Node.Attempt:input_type -> shoal.v1.AttemptRequest
-	249, // 478: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	251, // 479: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	361, // 480: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	352, // 481: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	355, // 482: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	357, // 483: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	359, // 484: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	361, // 485: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	350, // 486: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	349, // 487: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	113, // 488: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	115, // 489: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	117, // 490: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	119, // 491: shoal.v1.Control.UpdateNetwork:output_type -> shoal.v1.UpdateNetworkResponse
-	121, // 492: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
-	138, // 493: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	140, // 494: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	128, // 495: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	130, // 496: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	132, // 497: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	134, // 498: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	136, // 499: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	146, // 500: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	148, // 501: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	150, // 502: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	152, // 503: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	154, // 504: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	156, // 505: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	158, // 506: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	160, // 507: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	162, // 508: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	173, // 509: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	203, // 510: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	205, // 511: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	207, // 512: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	209, // 513: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	211, // 514: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	213, // 515: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	215, // 516: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	244, // 517: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	246, // 518: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	32,  // 519: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	34,  // 520: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	36,  // 521: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	38,  // 522: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	40,  // 523: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	42,  // 524: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	44,  // 525: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	223, // 526: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	219, // 527: shoal.v1.Control.NoteDeploy:output_type -> shoal.v1.NoteDeployResponse
-	221, // 528: shoal.v1.Control.ShowFormerDeploy:output_type -> shoal.v1.ShowFormerDeployResponse
-	175, // 529: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	177, // 530: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	179, // 531: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	144, // 532: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	142, // 533: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	66,  // 534: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	70,  // 535: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	366, // 536: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
-	191, // 537: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	193, // 538: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	195, // 539: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	199, // 540: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	8,   // 541: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	123, // 542: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
-	68,  // 543: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	197, // 544: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	311, // 545: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	85,  // 546: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	87,  // 547: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	89,  // 548: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	91,  // 549: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	94,  // 550: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	94,  // 551: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	96,  // 552: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	98,  // 553: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	104, // 554: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	100, // 555: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	106, // 556: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	108, // 557: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	111, // 558: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	186, // 559: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	189, // 560: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	181, // 561: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	183, // 562: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	201, // 563: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	225, // 564: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	230, // 565: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	232, // 566: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	239, // 567: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	235, // 568: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	237, // 569: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	248, // 570: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	165, // 571: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	167, // 572: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	169, // 573: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	4,   // 574: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
-	171, // 575: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	72,  // 576: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	74,  // 577: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
-	76,  // 578: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
-	80,  // 579: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
-	314, // 580: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	316, // 581: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	319, // 582: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	321, // 583: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	324, // 584: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	324, // 585: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	326, // 586: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	328, // 587: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	330, // 588: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	332, // 589: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	316, // 590: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	335, // 591: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	276, // 592: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	278, // 593: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	338, // 594: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	340, // 595: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	342, // 596: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	344, // 597: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	346, // 598: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	348, // 599: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	286, // 600: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	285, // 601: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	291, // 602: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	293, // 603: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	288, // 604: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	309, // 605: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	295, // 606: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	297, // 607: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	299, // 608: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	301, // 609: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	303, // 610: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	305, // 611: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	307, // 612: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	269, // 613: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	271, // 614: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	144, // 615: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	274, // 616: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	280, // 617: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	282, // 618: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	267, // 619: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	265, // 620: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	254, // 621: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	256, // 622: shoal.v1.Node.Evidence:output_type -> shoal.v1.EvidenceResponse
-	261, // 623: shoal.v1.Node.Attempt:output_type -> shoal.v1.AttemptResponse
-	250, // 624: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	252, // 625: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	362, // 626: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	353, // 627: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	356, // 628: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	358, // 629: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	360, // 630: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	362, // 631: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	351, // 632: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	356, // 633: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	488, // [488:634] is the sub-list for method output_type
-	342, // [342:488] is the sub-list for method input_type
-	342, // [342:342] is the sub-list for extension type_name
-	342, // [342:342] is the sub-list for extension extendee
-	0,   // [0:342] is the sub-list for field type_name
+	60,  // 67: shoal.v1.TaskStorage.mounts:type_name -> shoal.v1.Storage
+	12,  // 68: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
+	57,  // 69: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
+	58,  // 70: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
+	20,  // 71: shoal.v1.Task.ports:type_name -> shoal.v1.Port
+	56,  // 72: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
+	59,  // 73: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
+	55,  // 74: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
+	60,  // 75: shoal.v1.Task.inherited:type_name -> shoal.v1.Storage
+	54,  // 76: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
+	394, // 77: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	395, // 78: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	6,   // 79: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	55,  // 80: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
+	63,  // 81: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
+	365, // 82: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
+	366, // 83: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
+	65,  // 84: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
+	66,  // 85: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
+	80,  // 86: shoal.v1.ShowClusterResponse.remote_change:type_name -> shoal.v1.RemoteChange
+	66,  // 87: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
+	159, // 88: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	161, // 89: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	155, // 90: shoal.v1.ChangeOwnTaskRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	163, // 91: shoal.v1.ChangeOwnTaskRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	165, // 92: shoal.v1.ChangeOwnTaskRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	139, // 93: shoal.v1.ChangeOwnTaskRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	141, // 94: shoal.v1.ChangeOwnTaskRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	62,  // 95: shoal.v1.ChangeOwnTaskResponse.task:type_name -> shoal.v1.Task
+	114, // 96: shoal.v1.ChangeOwnNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
+	1,   // 97: shoal.v1.ChangeOwnNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 98: shoal.v1.ListOwnNetworksResponse.networks:type_name -> shoal.v1.Network
+	396, // 99: shoal.v1.AskedNetwork.options:type_name -> shoal.v1.AskedNetwork.OptionsEntry
+	80,  // 100: shoal.v1.NoteRemoteChangeRequest.change:type_name -> shoal.v1.RemoteChange
+	85,  // 101: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
+	397, // 102: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
+	398, // 103: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
+	83,  // 104: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
+	84,  // 105: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	83,  // 106: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
+	96,  // 107: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
+	83,  // 108: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
+	84,  // 109: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	399, // 110: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
+	83,  // 111: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
+	96,  // 112: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
+	83,  // 113: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
+	83,  // 114: shoal.v1.Login.user:type_name -> shoal.v1.User
+	186, // 115: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
+	83,  // 116: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
+	83,  // 117: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
+	104, // 118: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
+	104, // 119: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
+	103, // 120: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
+	111, // 121: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
+	151, // 122: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
+	157, // 123: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
+	116, // 124: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
+	176, // 125: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	52,  // 126: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
+	62,  // 127: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 128: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
+	64,  // 129: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
+	400, // 130: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	401, // 131: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	402, // 132: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	403, // 133: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	79,  // 134: shoal.v1.CreateNetworkRequest.asked:type_name -> shoal.v1.AskedNetwork
+	1,   // 135: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 136: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
+	1,   // 137: shoal.v1.EncryptNetworkResponse.network:type_name -> shoal.v1.Network
+	404, // 138: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	127, // 139: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
+	405, // 140: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	126, // 141: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
+	126, // 142: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
+	126, // 143: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
+	126, // 144: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
+	126, // 145: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
+	126, // 146: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
+	62,  // 147: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	52,  // 148: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	62,  // 149: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	52,  // 150: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	245, // 151: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	135, // 152: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
+	176, // 153: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	52,  // 154: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	62,  // 155: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	246, // 156: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	136, // 157: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
+	177, // 158: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
+	406, // 159: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	54,  // 160: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
+	21,  // 161: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	52,  // 162: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	21,  // 163: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	49,  // 164: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
+	52,  // 165: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	52,  // 166: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	12,  // 167: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	10,  // 168: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	20,  // 169: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	62,  // 170: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	62,  // 171: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	59,  // 172: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	59,  // 173: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	62,  // 174: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	62,  // 175: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	16,  // 176: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	174, // 177: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 178: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	11,  // 179: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	62,  // 180: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	155, // 181: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	139, // 182: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	141, // 183: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	163, // 184: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	165, // 185: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	62,  // 186: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	407, // 187: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	10,  // 188: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	62,  // 189: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	64,  // 190: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	408, // 191: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	64,  // 192: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	64,  // 193: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	65,  // 194: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	64,  // 195: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	64,  // 196: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	186, // 197: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	228, // 198: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	189, // 199: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	64,  // 200: shoal.v1.JoinNodeResponse.relays:type_name -> shoal.v1.NodeInfo
+	409, // 201: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
+	1,   // 202: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
+	62,  // 203: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
+	62,  // 204: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
+	186, // 205: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	189, // 206: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	64,  // 207: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	410, // 208: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	410, // 209: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	15,  // 210: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 211: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	411, // 212: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	15,  // 213: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 214: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 215: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 216: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	15,  // 217: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	114, // 218: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	15,  // 219: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	15,  // 220: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	21,  // 221: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	21,  // 222: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	49,  // 223: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
+	219, // 224: shoal.v1.NoteDeployRequest.needs:type_name -> shoal.v1.DeployNeed
+	21,  // 225: shoal.v1.ShowFormerDeployResponse.services:type_name -> shoal.v1.ServiceSpec
+	15,  // 226: shoal.v1.ShowFormerDeployResponse.blobs:type_name -> shoal.v1.Blob
+	219, // 227: shoal.v1.ShowFormerDeployResponse.needs:type_name -> shoal.v1.DeployNeed
+	218, // 228: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	412, // 229: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	62,  // 230: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 231: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	52,  // 232: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	64,  // 233: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	65,  // 234: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	27,  // 235: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	228, // 236: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	414, // 237: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	126, // 238: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	413, // 239: shoal.v1.AssignmentsResponse.dismissed:type_name -> shoal.v1.AssignmentsResponse.Dismissal
+	229, // 240: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	9,   // 241: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	415, // 242: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	421, // 243: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	416, // 244: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	6,   // 245: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	417, // 246: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
+	231, // 247: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	418, // 248: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	419, // 249: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	5,   // 250: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
+	128, // 251: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	420, // 252: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
+	421, // 253: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	365, // 254: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
+	366, // 255: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
+	422, // 256: shoal.v1.ReportRequest.storage:type_name -> shoal.v1.ReportRequest.StorageEntry
+	423, // 257: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	235, // 258: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	235, // 259: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	242, // 260: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	243, // 261: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	244, // 262: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	425, // 263: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	424, // 264: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	243, // 265: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	242, // 266: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	426, // 267: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	243, // 268: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	428, // 269: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	427, // 270: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	242, // 271: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	428, // 272: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
+	429, // 273: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	430, // 274: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	264, // 275: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	261, // 276: shoal.v1.FlowsResponse.failed:type_name -> shoal.v1.SeenWay
+	260, // 277: shoal.v1.EvidenceResponse.connections:type_name -> shoal.v1.SeenConnection
+	261, // 278: shoal.v1.EvidenceResponse.ways:type_name -> shoal.v1.SeenWay
+	259, // 279: shoal.v1.SeenConnection.ends:type_name -> shoal.v1.SeenEnds
+	433, // 280: shoal.v1.SeenConnection.steps:type_name -> shoal.v1.TraceResponse.Step
+	433, // 281: shoal.v1.SeenConnection.later:type_name -> shoal.v1.TraceResponse.Step
+	260, // 282: shoal.v1.SeenWay.last:type_name -> shoal.v1.SeenConnection
+	432, // 283: shoal.v1.AttemptResponse.results:type_name -> shoal.v1.AttemptResponse.Result
+	268, // 284: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	55,  // 285: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	433, // 286: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	268, // 287: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	54,  // 288: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	62,  // 289: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	274, // 290: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 291: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	62,  // 292: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	434, // 293: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	54,  // 294: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	435, // 295: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
+	146, // 296: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	436, // 297: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	437, // 298: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	438, // 299: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	441, // 300: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	442, // 301: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	443, // 302: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	444, // 303: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	291, // 304: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	54,  // 305: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	16,  // 306: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	445, // 307: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	58,  // 308: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	446, // 309: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	314, // 310: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	319, // 311: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	54,  // 312: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	319, // 313: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	314, // 314: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	447, // 315: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	448, // 316: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	338, // 317: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	242, // 318: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	449, // 319: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	450, // 320: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	338, // 321: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	451, // 322: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	64,  // 323: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	356, // 324: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	64,  // 325: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	64,  // 326: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	64,  // 327: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	64,  // 328: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	452, // 329: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	453, // 330: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	454, // 331: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
+	2,   // 332: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
+	387, // 333: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
+	390, // 334: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	58,  // 335: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	55,  // 336: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	48,  // 337: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	54,  // 338: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	61,  // 339: shoal.v1.ReportRequest.StorageEntry.value:type_name -> shoal.v1.TaskStorage
+	431, // 340: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	439, // 341: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	440, // 342: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	291, // 343: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 344: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	54,  // 345: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	114, // 346: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	116, // 347: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	118, // 348: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	120, // 349: shoal.v1.Control.UpdateNetwork:input_type -> shoal.v1.UpdateNetworkRequest
+	122, // 350: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
+	139, // 351: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	141, // 352: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	129, // 353: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	131, // 354: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	133, // 355: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	135, // 356: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	137, // 357: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	147, // 358: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	149, // 359: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	151, // 360: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	153, // 361: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	155, // 362: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	157, // 363: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	159, // 364: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	161, // 365: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	163, // 366: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	165, // 367: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	204, // 368: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	206, // 369: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	208, // 370: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	210, // 371: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	212, // 372: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	214, // 373: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	216, // 374: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	245, // 375: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	247, // 376: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	31,  // 377: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	33,  // 378: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	35,  // 379: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	37,  // 380: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	39,  // 381: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	41,  // 382: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	43,  // 383: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	224, // 384: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	220, // 385: shoal.v1.Control.NoteDeploy:input_type -> shoal.v1.NoteDeployRequest
+	222, // 386: shoal.v1.Control.ShowFormerDeploy:input_type -> shoal.v1.ShowFormerDeployRequest
+	176, // 387: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	178, // 388: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	180, // 389: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	145, // 390: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	143, // 391: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	67,  // 392: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	71,  // 393: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	367, // 394: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
+	192, // 395: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	194, // 396: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	196, // 397: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	200, // 398: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	7,   // 399: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	124, // 400: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
+	69,  // 401: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	198, // 402: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	312, // 403: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	86,  // 404: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	88,  // 405: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	90,  // 406: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	92,  // 407: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	94,  // 408: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	95,  // 409: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	97,  // 410: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	99,  // 411: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	105, // 412: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	101, // 413: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	107, // 414: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	109, // 415: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	112, // 416: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	187, // 417: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	190, // 418: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	182, // 419: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	184, // 420: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	202, // 421: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	226, // 422: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	230, // 423: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	233, // 424: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	240, // 425: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	236, // 426: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	238, // 427: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	249, // 428: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	166, // 429: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	168, // 430: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	170, // 431: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	3,   // 432: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
+	172, // 433: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	73,  // 434: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	75,  // 435: shoal.v1.Control.ChangeOwnNetwork:input_type -> shoal.v1.ChangeOwnNetworkRequest
+	77,  // 436: shoal.v1.Control.ListOwnNetworks:input_type -> shoal.v1.ListOwnNetworksRequest
+	81,  // 437: shoal.v1.Control.NoteRemoteChange:input_type -> shoal.v1.NoteRemoteChangeRequest
+	315, // 438: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	317, // 439: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	320, // 440: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	322, // 441: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	324, // 442: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	325, // 443: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	327, // 444: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	329, // 445: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	331, // 446: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	333, // 447: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	335, // 448: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	336, // 449: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	277, // 450: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	279, // 451: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	339, // 452: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	341, // 453: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	343, // 454: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	345, // 455: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	347, // 456: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	349, // 457: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	285, // 458: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	286, // 459: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	292, // 460: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	294, // 461: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	289, // 462: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	310, // 463: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	296, // 464: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	298, // 465: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	300, // 466: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	302, // 467: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	304, // 468: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	306, // 469: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	308, // 470: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	270, // 471: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	272, // 472: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	145, // 473: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	275, // 474: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	281, // 475: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	283, // 476: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	265, // 477: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	266, // 478: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	255, // 479: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	257, // 480: shoal.v1.Node.Evidence:input_type -> shoal.v1.EvidenceRequest
+	262, // 481: shoal.v1.Node.Attempt:input_type -> shoal.v1.AttemptRequest
+	251, // 482: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	253, // 483: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	363, // 484: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	354, // 485: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	357, // 486: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	359, // 487: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	361, // 488: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	363, // 489: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	352, // 490: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	351, // 491: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	115, // 492: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	117, // 493: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	119, // 494: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	121, // 495: shoal.v1.Control.UpdateNetwork:output_type -> shoal.v1.UpdateNetworkResponse
+	123, // 496: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
+	140, // 497: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	142, // 498: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	130, // 499: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	132, // 500: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	134, // 501: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	136, // 502: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	138, // 503: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	148, // 504: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	150, // 505: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	152, // 506: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	154, // 507: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	156, // 508: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	158, // 509: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	160, // 510: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	162, // 511: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	164, // 512: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	175, // 513: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	205, // 514: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	207, // 515: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	209, // 516: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	211, // 517: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	213, // 518: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	215, // 519: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	217, // 520: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	246, // 521: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	248, // 522: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	32,  // 523: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	34,  // 524: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	36,  // 525: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	38,  // 526: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	40,  // 527: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	42,  // 528: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	44,  // 529: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	225, // 530: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	221, // 531: shoal.v1.Control.NoteDeploy:output_type -> shoal.v1.NoteDeployResponse
+	223, // 532: shoal.v1.Control.ShowFormerDeploy:output_type -> shoal.v1.ShowFormerDeployResponse
+	177, // 533: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	179, // 534: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	181, // 535: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	146, // 536: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	144, // 537: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	68,  // 538: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	72,  // 539: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	368, // 540: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
+	193, // 541: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	195, // 542: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	197, // 543: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	201, // 544: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	8,   // 545: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	125, // 546: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
+	70,  // 547: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	199, // 548: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	313, // 549: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	87,  // 550: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	89,  // 551: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	91,  // 552: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	93,  // 553: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	96,  // 554: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	96,  // 555: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	98,  // 556: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	100, // 557: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	106, // 558: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	102, // 559: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	108, // 560: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	110, // 561: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	113, // 562: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	188, // 563: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	191, // 564: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	183, // 565: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	185, // 566: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	203, // 567: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	227, // 568: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	232, // 569: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	234, // 570: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	241, // 571: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	237, // 572: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	239, // 573: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	250, // 574: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	167, // 575: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	169, // 576: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	171, // 577: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	4,   // 578: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
+	173, // 579: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	74,  // 580: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	76,  // 581: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
+	78,  // 582: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
+	82,  // 583: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
+	316, // 584: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	318, // 585: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	321, // 586: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	323, // 587: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	326, // 588: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	326, // 589: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	328, // 590: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	330, // 591: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	332, // 592: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	334, // 593: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	318, // 594: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	337, // 595: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	278, // 596: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	280, // 597: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	340, // 598: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	342, // 599: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	344, // 600: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	346, // 601: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	348, // 602: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	350, // 603: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	288, // 604: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	287, // 605: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	293, // 606: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	295, // 607: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	290, // 608: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	311, // 609: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	297, // 610: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	299, // 611: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	301, // 612: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	303, // 613: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	305, // 614: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	307, // 615: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	309, // 616: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	271, // 617: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	273, // 618: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	146, // 619: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	276, // 620: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	282, // 621: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	284, // 622: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	269, // 623: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	267, // 624: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	256, // 625: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	258, // 626: shoal.v1.Node.Evidence:output_type -> shoal.v1.EvidenceResponse
+	263, // 627: shoal.v1.Node.Attempt:output_type -> shoal.v1.AttemptResponse
+	252, // 628: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	254, // 629: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	364, // 630: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	355, // 631: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	358, // 632: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	360, // 633: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	362, // 634: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	364, // 635: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	353, // 636: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	358, // 637: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	492, // [492:638] is the sub-list for method output_type
+	346, // [346:492] is the sub-list for method input_type
+	346, // [346:346] is the sub-list for extension type_name
+	346, // [346:346] is the sub-list for extension extendee
+	0,   // [0:346] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -32713,10 +32879,10 @@ func file_shoal_v1_shoal_proto_init() {
 	}
 	file_shoal_v1_shoal_proto_msgTypes[48].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[58].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[63].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[65].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[68].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[70].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[67].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[70].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[72].OneofWrappers = []any{
 		(*ChangeOwnTaskRequest_Stop)(nil),
 		(*ChangeOwnTaskRequest_Start)(nil),
 		(*ChangeOwnTaskRequest_Create)(nil),
@@ -32725,19 +32891,19 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeOwnTaskRequest_Connect)(nil),
 		(*ChangeOwnTaskRequest_Disconnect)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[72].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[74].OneofWrappers = []any{
 		(*ChangeOwnNetworkRequest_Create)(nil),
 		(*ChangeOwnNetworkRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[109].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[111].OneofWrappers = []any{
 		(*ReadViewRequest_Services)(nil),
 		(*ReadViewRequest_Tasks)(nil),
 		(*ReadViewRequest_Networks)(nil),
 		(*ReadViewRequest_Nodes)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[146].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[162].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[167].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[148].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[164].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[169].OneofWrappers = []any{
 		(*ChangeAttachedRequest_Create)(nil),
 		(*ChangeAttachedRequest_Connect)(nil),
 		(*ChangeAttachedRequest_Disconnect)(nil),
@@ -32745,40 +32911,40 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Update)(nil),
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[175].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[224].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[282].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[177].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[226].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[284].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[285].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[287].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[289].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[291].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[290].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[292].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[358].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[432].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[360].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[435].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   451,
+			NumMessages:   454,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -73,9 +73,10 @@ func (s *Nodes) Report(ctx context.Context, r *shoalv1.ReportRequest) (*shoalv1.
 	if r.GetTasksKnown() {
 		s.h.Read(func(st *state.State) { confirms = st.Data().Unconfirmed(r.GetNode()) })
 	}
-	if len(r.Tasks) > 0 || confirms {
+	storage := s.storageNews(r)
+	if len(r.Tasks)+len(storage) > 0 || confirms {
 		cmd := &state.ReportTasks{Node: r.Node, Now: time.Now().UnixMilli(), Tasks: map[string]spec.TaskStatus{}}
-		cmd.Complete = confirms
+		cmd.Complete, cmd.Storage = confirms, storage
 		level := s.h.Level()
 		for id, t := range r.Tasks {
 			st, err := api.ToTaskStatus(t)
@@ -85,7 +86,8 @@ func (s *Nodes) Report(ctx context.Context, r *shoalv1.ReportRequest) (*shoalv1.
 			st.Cause = cause.At(level, cause.Bounded(st.Cause))
 			cmd.Tasks[id] = st
 		}
-		if s.OwnTasks(cmd); len(cmd.Tasks) > 0 || confirms {
+		s.OwnTasks(cmd)
+		if len(cmd.Tasks)+len(storage) > 0 || confirms {
 			if err := s.h.Reports.Spend(ctx, r.Node); err != nil {
 				return nil, err
 			}

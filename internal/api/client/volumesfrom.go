@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -87,11 +88,17 @@ func (c *Client) mountsOf(ctx context.Context, t *shoalv1.Task) ([]spec.Mount, e
 	if err := json.Unmarshal(resp.Config, &image); err != nil {
 		return nil, fmt.Errorf("configuration of image %s: %w", of.Image, err)
 	}
-	for v := range image.Config.Volumes {
-		if !slices.ContainsFunc(of.Mounts, func(m spec.Mount) bool { return m.At(v) }) {
-			of.Mounts = append(of.Mounts, spec.Mount{Type: spec.MountVolume, Target: v})
-		}
+	task, err := api.ToTask(t)
+	if err != nil {
+		return nil, err
 	}
+	listed, err := c.Node.VolumeList(rpc.OnNode(ctx, t.Node), &shoalv1.VolumeListRequest{})
+	if err != nil {
+		return nil, fmt.Errorf("volumes of its node: %w", err)
+	}
+	of.Mounts = task.Spec.MountsWith(slices.Collect(maps.Keys(image.Config.Volumes)), task.Inherited, func(m spec.Mount) bool {
+		return slices.ContainsFunc(listed.GetVolumes(), func(v *shoalv1.Volume) bool { return v.GetName() == m.VolumeName(t.Id) })
+	})
 	out := slices.DeleteFunc(of.Mounts, func(m spec.Mount) bool { return m.Type != spec.MountVolume && m.Type != spec.MountBind })
 	for i, m := range out {
 		if m.Type == spec.MountVolume {

@@ -13,7 +13,7 @@ import (
 )
 
 func TestFor(t *testing.T) {
-	if got, want := GiveUpMember.For("node2", "pg"), "'shoal volume rm --give-up --node node2 pg'"; got != want {
+	if got, want := GiveUpData.For("node2", "pg"), "'shoal volume rm --give-up --node node2 pg'"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	seen := map[string]bool{}

@@ -9,8 +9,8 @@ var (
 	ImportRemoved    = define("import-removed", "volume import --node %s %s")
 	RemoveForBackup  = define("remove-for-backup", "node rm %s")
 	RemoveLost       = define("remove-lost", "volume rm --node %s %s")
-	GiveUpMember     = define("give-up-member", "volume rm --give-up --node %s %s")
-	StartEmpty       = define("start-empty", "svc update --on-missing-volume empty %s")
+	GiveUpData       = define("give-up-data", "volume rm --give-up --node %s %s")
+	AllowOwnCopy     = define("allow-own-copy", "svc update --on-missing-volume empty %s")
 )
 
 // For a volume with several copies.
@@ -20,22 +20,19 @@ var (
 	RemoveNewCopy    = define("remove-new-copy", "volume rm --force --node %s %s")
 	RemoveTargetCopy = define("remove-target-copy", "volume rm --node %s %s")
 	RemoveForOptions = define("remove-for-options", "volume rm --node %s %s")
-	KeepSecondCopy   = define("keep-second-copy", "svc update --on-missing-volume wait %s")
-	WaitForData      = define("wait-for-data", "svc update --on-missing-volume wait %s")
 )
 
 // For drains, moves, imports and removals.
 var (
-	LeaveWithoutData = define("leave-without-data", "svc update --on-missing-volume empty %s")
-	MoveLeftBehind   = define("move-left-behind", "volume move --from %s %s NODE")
-	MoveMember       = define("move-member", "volume move %s %s")
-	EndDrain         = define("end-drain", "node update --availability active %s")
-	StopUsers        = define("stop-users", "svc scale %s")
-	RemoveNeeded     = define("remove-needed", "volume rm --force --node %s %s")
+	MoveLeftBehind = define("move-left-behind", "volume move --from %s %s NODE")
+	MoveMember     = define("move-member", "volume move %s %s")
+	EndDrain       = define("end-drain", "node update --availability active %s")
+	StopUsers      = define("stop-users", "svc scale %s")
+	RemoveNeeded   = define("remove-needed", "volume rm --force --node %s %s")
 )
 
 // For a service that an earlier version has created.
 var (
-	AdoptRules = define("adopt-rules", "upgrade adopt %s")
-	KeepRules  = define("keep-rules", "upgrade keep %s")
+	AdoptRules = define("adopt-rules", "upgrade check")
+	KeepRules  = define("keep-rules", "upgrade check")
 )

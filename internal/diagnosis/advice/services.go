@@ -23,7 +23,6 @@ var (
 	PromoteCanary   = define("promote-canary", "svc promote %s")
 	EndCanary       = define("end-canary", "svc rollback %s")
 	ReplaceBackend  = define("replace-backend", "svc update --backend-rm OLD --backend-add NEW %s")
-	SingleWriter    = define("single-writer", "svc update --single-writer %s")
 	RunJobAgain     = define("run-job-again", "svc scale %s=1")
 	RunJob          = define("run-job", "svc run %s")
 	RemoveService   = define("remove-service", "svc rm %s")

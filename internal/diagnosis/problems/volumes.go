@@ -27,8 +27,6 @@ func ReadVolumes(ctx context.Context, c *client.Client) (Volumes, error) {
 			p.Title = "Service " + w.Service + " runs without its newer data"
 		case spec.VolumeUnused:
 			p.Title = "Volume " + w.Volume + " has a second copy"
-		case spec.VolumeFailsOver:
-			p.Title = "Service " + w.Service + " would fail over without its data"
 		case spec.VolumeStays:
 			p.Title = "Service " + w.Service + " can't leave its node"
 		case spec.VolumeLost:
@@ -37,8 +35,6 @@ func ReadVolumes(ctx context.Context, c *client.Client) (Volumes, error) {
 			p.Title = "Service " + w.Service + " reads another copy of its volume"
 		case spec.VolumeMajority:
 			p.Title = "One node has the majority of service " + w.Service
-		case spec.VolumeEarlierRules:
-			p.Title = "Service " + w.Service + " keeps the rules of an earlier version"
 		default:
 			p.Title = "Volume " + w.Volume + " needs attention"
 		}

@@ -9,17 +9,19 @@
 //   - onnode/mover: reports a node's volumes, does its part of a move, and gets images before a stop
 //   - onnode/backup: exports a volume as it is at one moment
 //   - onnode/plugins: reports a node's volume plugins
-//   - onnode/writers: renews the leases of single writers, and finds services that should be one
+//   - onnode/storage: tells what a replica's mounts are, and keeps the volumes that its successors inherit
+//   - onnode/writers: renews the leases of single writers
 //   - onleader: takes the nodes' lists, and hands out the steps of moves
 //   - onleader/leases: grants leases, and ends those that have run out
 //
-// Elsewhere: spec/volume*.go, spec/writer.go, control/state/volume*.go, control/state/writers.go, runtime/volume,
+// Elsewhere: spec/volume*.go, spec/storage.go, spec/writer.go, control/state/volume*.go, control/state/storage.go,
+// control/state/writers*.go, runtime/volume,
 // cmd/shoal/internal/volumecmd, integration/volume*_test.go, integration/data*_test.go.
 //
 // In control/state, start with volumes.go. pickFor in volumeplace.go decides which nodes may take a replica with data.
 // The filter "data" in filters.go only applies that decision.
 //
-// Feature level: 8, 10, 14 and 22.
+// Feature level: 8, 10, 14, 22 and 30.
 //
 // Manual: docs/guides/volumes.md, docs/operate/backup.md.
 package volumes

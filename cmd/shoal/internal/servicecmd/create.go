@@ -52,13 +52,8 @@ a virtual IP, and waits until one of them accepts connections.`,
 			fmt.Fprintln(c.Out, svc.Id)
 			converge.WarnOfChange(c, svc)
 			converge.WarnOfAutoRebalance(c, req)
-			converge.WarnOfVolumes(cmd.Context(), c, svc)
-			known := converge.WarnOfCovered(cmd.Context(), c, req)
 			if detach {
 				return nil
-			}
-			if !known {
-				defer converge.WarnOfCovered(cmd.Context(), c, req)
 			}
 			return converge.Service(cmd.Context(), c, svc, quiet)
 		},

@@ -47,7 +47,6 @@ func svcScale(c *cli.Env) *cobra.Command {
 				c.FoundService(ch.ref, svc)
 				fmt.Fprintf(c.Out, "%s scaled to %d\n", ch.ref, ch.n)
 				converge.WarnOfChange(c, svc)
-				converge.WarnOfScaling(cmd.Context(), c, svc)
 				if detach {
 					converge.WarnOfLost(cmd.Context(), c, svc)
 				}

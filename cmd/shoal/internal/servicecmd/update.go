@@ -84,7 +84,6 @@ With --canary, the new version starts beside the old one, and gets a share of th
 			} else if !changed {
 				return cli.UsageError(cmd, cli.ErrNoChange)
 			}
-			known := converge.WarnOfCovered(ctx, c, sp)
 			updated, err := c.API().UpdateService(ctx, req)
 			if err != nil {
 				return err
@@ -94,20 +93,12 @@ With --canary, the new version starts beside the old one, and gets a share of th
 			if f.Changed("auto-rebalance") {
 				converge.WarnOfAutoRebalance(c, sp)
 			}
-			if f.Changed("on-missing-volume") {
-				converge.WarnOfVolumes(ctx, c, updated)
-			} else if f.Changed("replicas") {
-				converge.WarnOfScaling(ctx, c, updated)
-			}
 			if updated.GetUpdateStatus().GetState() == spec.Updating && sp.Update.GetOrder() != spec.StopFirst &&
 				slices.ContainsFunc(sp.Ports, func(p *shoalv1.Port) bool { return p.Mode == spec.PortHost }) {
 				fmt.Fprintf(c.Err, "shoal: service %s publishes ports with mode=host: if the port is free on no other node, a replica is stopped before its replacement starts\n", sp.Name)
 			}
 			if detach {
 				return nil
-			}
-			if !known {
-				defer converge.WarnOfCovered(ctx, c, sp)
 			}
 			if canary != nil {
 				return converge.Canary(ctx, c, updated, canary.Auto != nil, quiet)

@@ -50,7 +50,8 @@ var exceptions = []struct {
 
 	// Docker's services lack these.
 	{"AllowFrom AllowTo Balance OnMissingVolume AutoRebalance Ports.Addr Ports.Floating Egress", viaDocker, "Swarm lacks it"},
-	{"Task.SingleWriter Task.WriterLease Backends BackendCheck BackendConstraints", viaDocker, "Swarm lacks it"},
+	{"SharesFiles", viaFlags | viaStack, "single-writer sets it, with the value false"},
+	{"SharesFiles Task.SingleWriter Task.WriterLease Backends BackendCheck BackendConstraints", viaDocker, "Swarm lacks it"},
 	{"StableAddresses Networks.ReplicaAddrs Networks.MAC", viaDocker, "Swarm lacks it"},
 	{"Networks.ReplicaAddrs Networks.MAC", viaStack, "the plan of a deploy sets it, where the cluster allows the address"},
 	{"Networks.Spare", viaUsers, "a deploy sends it for its other services, and it isn't stored"},

@@ -54,7 +54,7 @@ var mountSettings = []setting{
 	},
 	value[string]{
 		name: "on-missing-volume", def: spec.MissingVolumeWait,
-		help: "what a replica does if the node with its volume can't take it: wait, " +
+		help: "what a replica does if the node with its data can't take it: wait, " +
 			"or empty (start elsewhere without the data)",
 		choices: []string{spec.MissingVolumeWait, spec.MissingVolumeEmpty},
 		set: func(d *draft, action string) (err error) {

@@ -10,10 +10,11 @@ import (
 var writerSettings = []setting{
 	value[bool]{
 		name: "single-writer",
-		help: "start a replacement only when the old replica has certainly stopped; " +
-			"a replica stops when its node can't reach the managers",
+		help: "replace a replica on shared storage without waiting for its node: it stops when its node can't reach the managers; " +
+			"false lets several tasks write to the same files",
 		set: func(d *draft, on bool) error {
-			if d.Spec.Task.SingleWriter = on; !on {
+			d.Spec.Task.SingleWriter, d.Spec.SharesFiles = on, !on
+			if !on {
 				d.Spec.Task.WriterLeaseMs = 0
 			}
 			return nil

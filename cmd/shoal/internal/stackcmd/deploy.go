@@ -190,9 +190,6 @@ func deploy(ctx context.Context, c *cli.Env, plan *stack.Plan, o stack.DeployOpt
 		c.Warn(now.Faults)
 	}
 	changed, err := plan.Deploy(ctx, o)
-	for _, s := range changed {
-		converge.WarnOfScaling(ctx, c, s)
-	}
 	switch {
 	case err != nil && len(changed) > 0, stack.IsPartial(err):
 		return cli.PendingError{Err: err}
@@ -201,7 +198,6 @@ func deploy(ctx context.Context, c *cli.Env, plan *stack.Plan, o stack.DeployOpt
 	case err == nil && !o.Detach:
 		for _, s := range changed {
 			converge.WarnOfNotes(ctx, c, s)
-			converge.WarnOfCovered(ctx, c, client.NewestSpec(s), plan.Warnings...)
 		}
 		converge.WarnOfFindings(ctx, c, changed...)
 		converge.ServiceRoutes(ctx, c, quiet, changed...)

@@ -1,4 +1,4 @@
-// Package upgradecmd has the command 'upgrade': what an upgrade changes, and the choice of a service's rules.
+// Package upgradecmd has the command 'upgrade': what an upgrade changes.
 package upgradecmd
 
 import (
@@ -18,31 +18,9 @@ import (
 
 // New returns the command 'upgrade'.
 func New(c *cli.Env) *cobra.Command {
-	cmd := cli.Group("upgrade", "Prepare and complete an upgrade of Shoal", nil, check(c),
-		choose(c, "adopt", state.ChooseCurrent, "Give services of an earlier version the current rules",
-			`Adopt gives services the rules that new services have: one budget for updates and drains, readers
-that run on the node with the data, and replicas that wait for lost files. Readers on other
-nodes are replaced. The earlier rules can't be chosen again.`),
-		choose(c, "keep", spec.RulesKept, "Keep the earlier rules of services, and end doctor's warning",
-			"Keep notes that services are meant to have the rules of the version that created them."))
-	cmd.Example = "  ./shoal-new upgrade check\n  shoal upgrade adopt db"
+	cmd := cli.Group("upgrade", "Prepare an upgrade of Shoal", nil, check(c))
+	cmd.Example = "  ./shoal-new upgrade check"
 	return cmd
-}
-
-func choose(c *cli.Env, verb, rules, short, long string) *cobra.Command {
-	return &cobra.Command{
-		Use: verb + " SERVICE [SERVICE...]", Short: short, Long: long, Example: "  shoal upgrade " + verb + " web",
-		Args: cli.AtLeast(1), ValidArgsFunction: c.Complete(c.ServiceNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return c.ForEach(args, func(ref string) error {
-				s, err := c.API().UpdateService(cmd.Context(), &shoalv1.UpdateServiceRequest{Ref: ref, Rules: rules})
-				if err == nil {
-					c.FoundService(ref, s)
-				}
-				return err
-			})
-		},
-	}
 }
 
 func check(c *cli.Env) *cobra.Command {
@@ -108,7 +86,8 @@ func read(ctx context.Context, c *cli.Env) (out outlook.Cluster, _ error) {
 		return out, err
 	}
 	volumes, err := c.API().Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
-	if out.Copies = volumes.GetCopies(); err != nil || out.Level < spec.LevelUsers {
+	readData(ctx, c, volumes, &out)
+	if err != nil || out.Level < spec.LevelUsers {
 		return out, err
 	}
 	return out, readUsers(ctx, c, &out)

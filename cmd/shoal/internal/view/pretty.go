@@ -135,6 +135,9 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 		p.line(1, "Mount", fmt.Sprintf("%s %s at %s", m.Type, m.Source, m.Target))
 	}
 	p.line(1, "On Missing Volume", v.Spec.OnMissingVolume)
+	if v.Spec.SharesFiles {
+		p.line(1, "Single Writer", "false")
+	}
 	if t.SingleWriter {
 		p.line(1, "Single Writer", "with a lease of "+t.Lease().String())
 	}
@@ -153,9 +156,6 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 	p.line(0, "Networks", strings.Join(convert.Each(v.Spec.Networks, func(a spec.NetworkAttachment) string { return nets.Of(a.Network) }), " "))
 	for _, a := range v.VIPs {
 		p.line(0, "Virtual IP", fmt.Sprintf("%s on %s", strings.Trim(fmt.Sprint(a.Addrs), "[]"), nets.Of(a.Network)))
-	}
-	if v.HasEarlierRules() {
-		p.line(0, "Rules", "those from before feature level 14")
 	}
 	prettyStable(p, v, nets)
 	p.line(0, "Endpoint Mode", v.Spec.EndpointMode)

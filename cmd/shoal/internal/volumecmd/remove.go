@@ -54,7 +54,7 @@ func volumeRm(c *cli.Env) *cobra.Command {
 	cmd.Flags().BoolVarP(&force, "force", "f", false,
 		"don't ask before deleting data that a service returns to, and succeed if a volume doesn't exist")
 	cmd.Flags().BoolVar(&giveUp, "give-up", false,
-		"forget the volume of a --node that is down or removed; its replica starts without the data")
+		"forget the volume of a --node that is down or removed, or a directory of any --node; its replica starts without the data")
 	c.OnNode(cmd, &node)
 	return cmd
 }

@@ -1,41 +1,14 @@
-// Package earlier says what the services and users of earlier versions keep in an upgrade. The managers act on that, and
+// Package earlier says what the users of earlier versions keep in an upgrade. The managers act on that, and
 // 'shoal upgrade check' tells it in advance.
 package earlier
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
 
 	"github.com/shoalnet/shoal/spec"
 )
-
-// Risks returns what the rules from before feature level 14 risk for a service. writtenOn returns the name of the one
-// node on which a service writes to a volume, or "".
-func Risks(v *spec.Service, writtenOn func(volume string) string) (risks []string) {
-	var read, own []string
-	for _, u := range v.VolumeUses(1) {
-		switch node := writtenOn(u.Name); {
-		case !u.Writes && node != "" && !v.Spec.Global():
-			read = append(read, fmt.Sprintf("%s on %s", u.Name, node))
-		case u.Writes && (u.Own || v.Spec.Global()) && v.Spec.OnMissingVolume != spec.MissingVolumeEmpty && !v.Spec.Job():
-			own = append(own, u.Name)
-		}
-	}
-	if len(read) > 0 {
-		risks = append(risks, "replicas on other nodes don't see what is written to volume "+spec.Few(read))
-	}
-	policy := v.InForce(v.Spec.UpdatePolicy())
-	if policy.Order == spec.StopFirst && policy.Parallelism > 0 && !v.Spec.Job() &&
-		(v.Spec.Global() || v.Spec.Replicas > policy.Parallelism) {
-		risks = append(risks, "updates and drains stop replicas also while others are down")
-	}
-	if len(own) > 0 {
-		risks = append(risks, "a replica starts without its data if its node loses the files of volume "+spec.Few(own))
-	}
-	return risks
-}
 
 // Grants returns the grants that a user lacks for what versions before feature level 16 allowed: the subnets and ports
 // that the user's stacks have, and all commands for granted volumes.

@@ -19,15 +19,17 @@ import (
 
 // Cluster is what a cluster has before the upgrade.
 type Cluster struct {
-	Level    int
-	Pools    []netip.Prefix
-	Nodes    []spec.Node
-	Networks []spec.Network
-	Services []spec.Service
-	Tasks    []spec.Task // that are meant to run
-	Copies   []*shoalv1.VolumeCopy
-	Users    []spec.User
-	Shown    *shoalv1.ShowClusterResponse // nil unless an admin asks
+	Level        int
+	Pools        []netip.Prefix
+	Nodes        []spec.Node
+	Networks     []spec.Network
+	Services     []spec.Service
+	Tasks        []spec.Task // that are meant to run
+	Copies       []*shoalv1.VolumeCopy
+	FailOver     []string            // names of the services that start without their data by an old rule
+	ImageVolumes map[string][]string // the VOLUMEs of images that run
+	Users        []spec.User
+	Shown        *shoalv1.ShowClusterResponse // nil unless an admin asks
 }
 
 // Change is one effect of the upgrade on one object.
@@ -46,7 +48,6 @@ var finders = []struct {
 	find  func(Cluster) []Change
 }{
 	{state.Level, "manager-down", Cluster.managersDown},
-	{state.LevelData, "earlier-rules", eachService(Cluster.keptRules)},
 	{state.LevelData, "export-pauses", Cluster.pausedExports},
 	{state.LevelData, "own-labels", eachService(Cluster.wrongLabels)},
 	{state.LevelPaths, "affinity", eachService(Cluster.affinity)},
@@ -57,6 +58,12 @@ var finders = []struct {
 	{levels.Boot, "configs-on-disk", eachService(Cluster.configsOnDisk)},
 	{spec.LevelRules, "job-waits", eachService(Cluster.jobWaits)},
 	{spec.LevelRules, "image-first", eachService(Cluster.imageFirst)},
+	{levels.V1_2, "earlier-rules", eachService(Cluster.earlierRules)},
+	{levels.V1_2, "directories", eachService(Cluster.directories)},
+	{levels.V1_2, "unnamed-volumes", eachService(Cluster.unnamedVolumes)},
+	{levels.V1_2, "common-copies", eachService(Cluster.commonCopies)},
+	{levels.V1_2, "other-copies", eachService(Cluster.otherCopies)},
+	{levels.V1_2, "shared-storage", eachService(Cluster.sharedStorage)},
 	{levels.V1_2, "mesh-isolation", Cluster.meshIsolation},
 	{levels.V1_2, "update-order", Cluster.updateOrders},
 }
@@ -126,16 +133,6 @@ func (c Cluster) written(volume, but string) (found *shoalv1.VolumeCopy) {
 		found = cp
 	}
 	return found
-}
-
-func (c Cluster) keptRules(v *spec.Service) (text, hint string) {
-	risks := earlier.Risks(v, func(volume string) string { return c.written(volume, "").GetNodeName() })
-	if len(risks) == 0 {
-		return "", ""
-	}
-	return "it keeps its rules, and doctor will warn of them: " + strings.Join(risks, "; "),
-		fmt.Sprintf("After the upgrade, choose with %s or %s. A service that is created anew gets the safer rules.",
-			advice.AdoptRules.For(v.Spec.Name), advice.KeepRules.For(v.Spec.Name))
 }
 
 func (c Cluster) pausedExports() (out []Change) {

@@ -50,9 +50,9 @@ func TestOf(t *testing.T) {
 	recent := []string{"configs-on-disk site", "job-waits migrate", "image-first db"}
 	for level, want := range map[int][]string{
 		spec.LevelUsers: slices.Concat([]string{
-			"manager-down n1", "earlier-rules db", "earlier-rules web", "export-pauses pg", "own-labels typo", "affinity sticky",
+			"manager-down n1", "export-pauses pg", "own-labels typo", "affinity sticky",
 			"kept-names a_cache", "kept-names b_cache", "grants ci", "more-rights ci", "shared-tag ci",
-		}, recent),
+		}, recent, []string{"earlier-rules db", "earlier-rules web", "earlier-rules migrate"}),
 		20:          slices.Concat([]string{"manager-down n1"}, recent),
 		state.Level: nil,
 	} {

@@ -42,7 +42,7 @@ var specFields = map[protoreflect.Name]map[Field]string{
 		{Free, Viewable}: "constraints restart_delay_ms restart_max listen_timeout_ms update rollback force_update " +
 			"spread max_per_node restart_condition restart_window_ms platforms allow_from allow_to balance " +
 			"on_missing_volume stable_addresses auto_rebalance schedule schedule_timezone schedule_overlap schedule_missed " +
-			"schedule_paused",
+			"schedule_paused shares_files",
 		{Free, Private}: "docker",
 		// The leader would connect to any address for the user, and a port would publish any server that nodes reach.
 		{Admin, Viewable}: "backends backend_check backend_constraints",

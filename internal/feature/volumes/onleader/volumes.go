@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"sync"
 	"time"
@@ -101,7 +102,7 @@ func (s *Volumes) moveInfo(st *state.State, m spec.VolumeMove) *shoalv1.VolumeMo
 func wireCopies(copies []state.VolumeCopy) (out []*shoalv1.VolumeCopy) {
 	for _, c := range copies {
 		out = append(out, &shoalv1.VolumeCopy{Name: c.Name, Node: c.Node, NodeName: c.NodeName, Empty: c.Empty, Mounted: c.Mounted,
-			Writers: c.Writers, Stack: c.Stack, Lost: c.Lost, Home: c.Home, Away: c.Away, Earlier: c.Earlier})
+			Writers: c.Writers, Stack: c.Stack, Lost: c.Lost, Home: c.Home, Away: c.Away})
 	}
 	return out
 }
@@ -142,7 +143,9 @@ func (s *Volumes) List(st *state.State, req *shoalv1.ListVolumesRequest) (*shoal
 
 // MoveVolume begins or cancels the move of a volume.
 func (s *Volumes) MoveVolume(ctx context.Context, r *shoalv1.MoveVolumeRequest) (*shoalv1.MoveVolumeResponse, error) {
-	if err := spec.ValidateVolumeName(r.Name); err != nil {
+	if r.GetGiveUp() && spec.IsDirectory(r.GetName()) {
+		r.Name = path.Clean(r.GetName())
+	} else if err := spec.ValidateVolumeName(r.Name); err != nil {
 		return nil, leader.Invalid(err)
 	}
 	if r.GetGiveUp() && (r.GetFrom() == "" || r.GetTo() != "" || r.GetCancel()) {

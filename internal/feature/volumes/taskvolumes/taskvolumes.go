@@ -5,6 +5,7 @@ package taskvolumes
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/shoalnet/shoal/runtime"
@@ -12,25 +13,46 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// AddFromImage gives a task a volume without a name at each VOLUME of its image, unless it mounts something there.
-func AddFromImage(s *spec.TaskSpec, volumes []string) {
-	blobs := runtime.BlobMounts(*s, "")
-	for _, v := range slices.Sorted(slices.Values(volumes)) {
-		mount := spec.Mount{Type: spec.MountVolume, Target: v}
-		if !slices.ContainsFunc(s.Mounts, func(m spec.Mount) bool { return m.At(v) }) &&
-			!slices.ContainsFunc(blobs, func(b runtime.BlobMount) bool { return mount.At(b.Path) }) {
-			s.Mounts = append(s.Mounts, mount)
+// Mounts returns a task's mounts with the volumes of its image, and with those that it inherits. store may be nil.
+func Mounts(t runtime.Task, imageVolumes []string, store *volume.Store) []spec.Mount {
+	return t.Spec.MountsWith(imageVolumes, t.Inherited, func(m spec.Mount) bool {
+		if store == nil {
+			return false
 		}
-	}
+		_, err := store.Get(m.VolumeName(t.ID))
+		return !errors.Is(err, volume.ErrNotFound)
+	})
 }
 
 // Wanted returns the volume that a task's mount uses, or creates.
 func Wanted(t runtime.Task, m spec.Mount) volume.Volume {
 	want := volume.Volume{Name: m.VolumeName(t.ID), Labels: m.Labels, Options: m.DriverOpts, Plugin: spec.VolumePlugin(m.Driver)}
-	if m.Source == "" {
+	if Kept(t.KeepsVolumes, t.Inherited, m) {
+		want.Labels = KeptLabels(t.Spec, m)
+	} else if m.Source == "" {
 		want.Task = t.ID
 	}
 	return want
+}
+
+// Kept reports whether a task's successors inherit the volume of a mount. keeps and inherited are as in [spec.Task].
+func Kept(keeps bool, inherited []spec.Storage, m spec.Mount) bool {
+	if !m.Unnamed() {
+		return slices.Contains(inherited, spec.Storage{Path: m.Path(), Volume: m.Source})
+	}
+	plain := len(m.DriverOpts) == 0 && spec.VolumePlugin(m.Driver) == ""
+	holdsData := plain && !m.ReadOnly && !spec.Scratch(m.Target)
+	return keeps && holdsData
+}
+
+// KeptLabels returns the labels of such a volume. It belongs to the task's stack.
+func KeptLabels(t spec.TaskSpec, m spec.Mount) map[string]string {
+	labels := map[string]string{}
+	maps.Copy(labels, m.Labels)
+	if stack := spec.StackOf(t.Labels); stack != "" {
+		labels[spec.LabelStack] = stack
+	}
+	return labels
 }
 
 // InUse returns the names of the containers that have each volume.

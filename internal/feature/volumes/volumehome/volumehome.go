@@ -70,8 +70,6 @@ func (p Places) Elsewhere(name string, anyData bool) []*shoalv1.VolumeCopy {
 		return nil
 	case len(own) > 0 && (len(meant[0].GetWriters()) == 0 || own[0].GetMounted()):
 		return nil // no service uses the others now, or all nodes mount the same files
-	case meant[0].GetEarlier() && (len(own) > 0 || !anyData):
-		return nil // scripts from the time of that service mean this node
 	}
 	return meant
 }

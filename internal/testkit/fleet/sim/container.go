@@ -49,7 +49,7 @@ func (p *programs) Prepare(ctx context.Context, t runtime.Task, progress func(st
 		}
 	}
 	s.Env = append(image.Config.Env, s.Env...)
-	taskvolumes.AddFromImage(&s, slices.Collect(maps.Keys(image.Config.Volumes)))
+	s.Mounts = taskvolumes.Mounts(t, slices.Collect(maps.Keys(image.Config.Volumes)), p.volumes)
 	if s.Health != nil && (s.Health.Disabled || s.Health.Command == "" && len(s.Health.Exec) == 0) {
 		s.Health = nil
 	}

@@ -1,6 +1,7 @@
 package rights
 
 import (
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -105,11 +106,25 @@ func (s *Scope) ownVolume(name string) error {
 
 // changeVolume is ownVolume for calls that change the data that a service finds.
 func (s *Scope) changeVolume(name string) error {
+	if spec.IsDirectory(name) {
+		return s.ownDirectory(path.Clean(name))
+	}
 	if err := s.ownVolume(name); err != nil {
 		return err
 	}
 	if locked := s.lockedMounter(name); locked != "" {
 		return s.dependedOn("volume", name, locked)
+	}
+	return nil
+}
+
+// ownDirectory allows a user to give up a directory of a node to which only the user's services return.
+func (s *Scope) ownDirectory(dir string) error {
+	for _, name := range s.st.Data().DirectoryWriters(dir) {
+		v, err := s.st.Service(name)
+		if err != nil || !s.user.Deploys(spec.StackOf(v.Spec.Labels)) {
+			return access.Refusal("user %s may not give up directory %s, to which a service of another stack has written", s.user.Name, dir)
+		}
 	}
 	return nil
 }

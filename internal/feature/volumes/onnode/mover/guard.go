@@ -7,6 +7,8 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // This file has what the node and the managers tell each other about the data that replicas need.
@@ -17,12 +19,32 @@ const askTimeout = 5 * time.Second
 // guard has the store keep the volumes that the managers name from being replaced by empty ones.
 func (m *Mover) guard(guards []*shoalv1.SyncVolumesResponse_Guard) {
 	idle := map[string]bool{}
+	m.asks = nil
 	for _, g := range guards {
-		idle[g.GetName()] = g.GetIdle()
+		if spec.IsDirectory(g.GetName()) {
+			m.asks = append(m.asks, g.GetName())
+		} else {
+			idle[g.GetName()] = g.GetIdle()
+		}
 	}
 	if err := m.cfg.Store.Guard(idle); err != nil {
 		m.cfg.Log.Warn("after a restart, this node may not notice a lost volume", "error", err)
 	}
+}
+
+// withDirectories adds to a list of volumes the directories that the managers ask for, as far as they fit.
+func (m *Mover) withDirectories(ctx context.Context, list []*shoalv1.VolumeCopy) []*shoalv1.VolumeCopy {
+	ctx, cancel := context.WithTimeout(ctx, tellTimeout)
+	defer cancel()
+	for _, path := range m.asks {
+		if len(list) >= state.MaxNodeVolumes || ctx.Err() != nil {
+			break
+		}
+		if filled, known := m.cfg.Filled(ctx, path); known {
+			list = append(list, &shoalv1.VolumeCopy{Name: path, Empty: !filled})
+		}
+	}
+	return list
 }
 
 // annotate adds to a list of volumes which ones are lost, and which were imported.

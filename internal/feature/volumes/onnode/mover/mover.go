@@ -49,6 +49,8 @@ type Config struct {
 	Users func(ctx context.Context, name string, running bool) ([]string, error)
 	// Pull gets an image onto the node, as a task with these settings would.
 	Pull func(ctx context.Context, c spec.Container) error
+	// Filled reports whether a directory of the node has files. known is false if it can't be read.
+	Filled func(ctx context.Context, path string) (filled, known bool)
 	// Checkpoint saves what the node knows of its tasks, so that the next agent doesn't start those that have ended.
 	Checkpoint func()
 	Log        *slog.Logger
@@ -62,6 +64,7 @@ type Mover struct {
 
 	imported sync.Map     // names of volumes, until the managers have heard of their import
 	erasing  atomic.Int32 // counts the discarded volumes whose files are being deleted
+	asks     []string     // the directories that the managers ask for; only Run uses it
 
 	fenceMu sync.Mutex // orders fencing with the removal of old marks; taken before mu
 
@@ -168,6 +171,7 @@ func (m *Mover) Run(ctx context.Context) {
 		m.mu.Unlock()
 		req := &shoalv1.SyncVolumesRequest{Node: m.cfg.Node, Index: index, Steps: steps}
 		list, marked, err := m.list()
+		list = m.withDirectories(ctx, list)
 		if err != nil {
 			m.cfg.Log.Warn("can't list volumes", "error", err)
 		} else if changed > listedAt || !slices.EqualFunc(list, sent, func(a, b *shoalv1.VolumeCopy) bool { return proto.Equal(a, b) }) {
