@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/testkit/recordings"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -17,19 +18,23 @@ func TestRecordedUpgrades(t *testing.T) {
 	eachRecordedLog(t, func(t *testing.T, l recordings.Log) {
 		last := l.Entries[len(l.Entries)-1].State
 		s := mustRestore(t, last)
-		if s.Level() == Level || !s.HasNodes() {
+		if s.Level() == levels.Current || !s.HasNodes() {
 			return
 		}
 		before, now := inventory(t, s), lastClock(l)
 		// Released levels have brought rules of placement, and what these move doesn't count.
 		released := mustRestore(t, last)
-		if released.Level() < Level-1 {
-			raiseRecorded(t, released, Level-1)
+		if released.Level() < levels.Current-1 {
+			raiseRecorded(t, released, levels.Current-1)
 		}
 		ops, next := Plan(released, now)
 		settled := len(ops) == 0 && next == 0
 
-		raiseRecorded(t, s, Level)
+		guarded := s.Level() >= levels.Data
+		raiseRecorded(t, s, levels.Current)
+		if node := s.order[0].ID; !guarded && s.VolumesIndex(node) != s.Index() {
+			t.Errorf("node %s isn't told to ask which volumes it must guard", node)
+		}
 		after := inventory(t, s)
 		for _, object := range before {
 			if !slices.Contains(after, object) {
@@ -44,7 +49,7 @@ func TestRecordedUpgrades(t *testing.T) {
 		}
 
 		other := mustRestore(t, last)
-		raiseRecorded(t, other, Level)
+		raiseRecorded(t, other, levels.Current)
 		if lines := recordings.Differences(snapshotOf(t, s), snapshotOf(t, other)); lines != nil {
 			t.Errorf("the same upgrade has two results:\n%s", strings.Join(lines, "\n"))
 		}
