@@ -97,7 +97,7 @@ func TestFoldingBesideARelease(t *testing.T) {
 	versionstest.Need(t)
 	needFastPath(t)
 	t.Parallel()
-	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.LastReleased, "shoal", "")
+	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.One, "shoal", "")
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(old)
 	w := newFoldLab(own(t, "fr", lab.Options{Nodes: 2, Managers: 1, Binary: s.Binary}))

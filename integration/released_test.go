@@ -20,7 +20,7 @@ import (
 func TestReleased(t *testing.T) {
 	versionstest.Need(t)
 	t.Parallel()
-	for _, commit := range []string{versionstest.Released, versionstest.BeforeMesh, versionstest.BeforeOne, versionstest.LastReleased} {
+	for _, commit := range []string{versionstest.Released, versionstest.BeforeMesh, versionstest.BeforeOne, versionstest.One, versionstest.LastReleased} {
 		t.Run(commit, func(t *testing.T) { fromRelease(t, commit) })
 	}
 }

@@ -60,7 +60,7 @@ func TestRouteChallengeOnPort443(t *testing.T) {
 // TestRouteClientCertificates asks curl for certificates, while a worker is upgraded, and downgraded without its manager.
 func TestRouteClientCertificates(t *testing.T) {
 	versionstest.Need(t)
-	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.LastReleased, "shoal", "")
+	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.One, "shoal", "")
 	s := own(t, "routeca", lab.Options{Nodes: 2, Managers: 1})
 	restart := func(node, binary string) {
 		t.Helper()

@@ -102,26 +102,25 @@ func (s site) levels(node string) levels {
 	return l
 }
 
-// TestUpgrade: from the oldest build to today's, half-way back, and on, node by node,
-// while clients ask by virtual IP and by published port: none of their requests fails.
+// TestUpgrade: from the last release to today's build, half-way back, and on, node by node,
+// while clients ask by virtual IP and by published port: none of their requests fails, and no task is replaced.
 // What needs today's level waits for the last manager, and says for which; from then on
 // a node that would not understand it is kept out.
 func TestUpgrade(t *testing.T) {
 	versionstest.Need(t)
 	t.Parallel()
-	const oldLevel = 1
-	now, old := filepath.Join(bin, "shoal"), versionstest.Oldest(t, repo, "shoal", "")
+	const oldLevel = state.Level - 1
+	const needsLevel = "shoal svc update --route-add http://web.test:80,without=allow web"
+	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.LastReleased, "shoal", "")
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(old)
 	s = own(t, "upgr", lab.Options{Nodes: 4, Managers: 3, Binary: s.Binary})
 
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app --constraint node.role==manager -p 8080:80")
-	// An old agent that ends may take a question with it out of the socket (TestHandover
-	// of package dns has that of today's): it is asked again in time. Questions wait while the
-	// agent restarts, so the resolver tries for as long as a request may take.
-	s.ok("node1", "shoal run -d --name client --node node1 --network app --dns-option timeout:1 --dns-option attempts:5 "+
-		"-- %s/load -for 10m -rate 50 -timeout 5s http://web/", bin)
+	s.ok("node1", "shoal run -d --name client --node node1 --network app -- %s/load -for 10m -rate 50 -timeout 5s http://web/", bin)
+	tasks := s.ok("node1", "shoal svc ps -q web")
+	s.ok("node1", "%s upgrade check", now)
 	stop, asked := make(chan struct{}), make(chan load, 1)
 	go func() {
 		all := load{Errors: map[string]int{}}
@@ -154,13 +153,13 @@ func TestUpgrade(t *testing.T) {
 	s.install(now)
 	s.restart("node1", "node2")
 	older := fmt.Sprintf("and the cluster is at level %d, as node3 runs level %d (old): upgrade shoal there", oldLevel, oldLevel)
-	// The old one may lead, who knows no secrets at all: then another node says so.
+	// The old one may lead, which doesn't know the option at all.
 	s.eventually(slow(60*time.Second), func() error {
 		switch l := s.levels("node1"); l.Leader {
 		case s.levels("node1").NodeID, s.levels("node2").NodeID:
 			return nil
 		case s.levels("node3").NodeID:
-			s.fails("node1", older, "shoal secret create key /etc/hostname")
+			s.fails("node1", "upgrade Shoal on the managers first", needsLevel)
 			// A leader that is back at once would get its office again.
 			s.endAgent("node3", slow(20*time.Second))
 			s.eventually(slow(30*time.Second), func() error {
@@ -182,9 +181,9 @@ func TestUpgrade(t *testing.T) {
 	if out := s.ok("node1", "shoal info"); !strings.Contains(out, "once all managers have it: node3 runs level") {
 		t.Errorf("info prints\n%s", out)
 	}
-	s.fails("node1", older, "shoal secret create key /etc/hostname")
-	if out := s.ok("node1", "shoal secret ls -q"); out != "" {
-		t.Errorf("secrets: %s", out)
+	s.fails("node1", older, needsLevel)
+	if out := s.ok("node1", "shoal route ls"); strings.Contains(out, "web.test") {
+		t.Errorf("routes: %s", out)
 	}
 	s.whoami("between", 1, "--network app --constraint node.name==node3") // of a new leader for an old node
 	s.restart("node3")
@@ -194,8 +193,11 @@ func TestUpgrade(t *testing.T) {
 		}
 		return nil
 	})
-	s.ok("node1", "shoal secret create key /etc/hostname")
-	s.whoami("keyed", 1, "--secret key --constraint node.name==node3")
+	s.ok("node1", needsLevel)
+	s.whoami("after", 1, "--constraint node.name==node3")
+	if after := s.ok("node1", "shoal svc ps -q web"); after != tasks {
+		t.Errorf("the upgrade has replaced the tasks\n%sby\n%s", tasks, after)
+	}
 
 	close(stop)
 	if l := <-asked; l.Failed > 0 || l.OK < 100 {

@@ -5,7 +5,7 @@
 // the same log, which contains every kind of command. Their state must be the same after each entry, and also after
 // each loads the other's snapshot. Builds of level 0 aren't compared: they skip log entries that they can't decode.
 //
-// TestUpgrade of integration upgrades a cluster from the oldest build to the current one under load. Half-way, it
+// TestUpgrade of integration upgrades a cluster from the last release to the current build under load. Half-way, it
 // downgrades a node and upgrades it again.
 package versionstest
 
@@ -37,19 +37,14 @@ const (
 	Released     = "de22702" // the oldest
 	BeforeMesh   = "8d87fee" // the last without the mesh, and with the former use of IPVS
 	BeforeOne    = "098e1f9" // the last before version 1.0.0
-	LastReleased = "2d19d6a"
+	One          = "2d19d6a" // version 1.0.0
+	LastReleased = "bfeb93d" // the one in scripts/released
 )
 
 // Need leaves a test that builds an older version to "make test-upgrade". scripts/suites.sh finds the tests by this call.
 func Need(t testing.TB) {
 	t.Helper()
 	needtest.Time(t, "test-upgrade")
-}
-
-// Oldest returns a program of FirstLevel. See Build.
-func Oldest(t testing.TB, repo, name, source string) string {
-	t.Helper()
-	return Build(t, repo, FirstLevel, name, source)
 }
 
 // Build returns a program of a commit, cmd/NAME. It is built once, and kept in bin of the

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
@@ -23,6 +24,14 @@ func TestLevels(t *testing.T) {
 		if string(r[1]) != fmt.Sprint(i) || string(r[2]) != Levels[i] {
 			t.Errorf("docs/design/levels.md has %s for level %s, want %s for %d", r[2], r[1], Levels[i], i)
 		}
+	}
+}
+
+// TestLastReleased: the scripts compare with the same commit.
+func TestLastReleased(t *testing.T) {
+	b, err := os.ReadFile("../../../scripts/released")
+	if err != nil || !strings.HasPrefix(string(b), LastReleased) {
+		t.Errorf("scripts/released has %q (%v), want %s", b, err, LastReleased)
 	}
 }
 

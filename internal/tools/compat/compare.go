@@ -33,11 +33,12 @@ func compare(old, now string, exceptions []string) error {
 		}
 	}
 	if len(errs) > 0 {
-		errs = append(errs, errors.New("programs that use these names break: keep the old ones, and add new ones"))
+		errs = append(errs, errors.New("programs that use these names break: keep the old ones, or list these lines in "+
+			"internal/tools/compat/accepted.txt"))
 	}
 	for _, e := range exceptions {
 		if !slices.ContainsFunc(changes, func(c string) bool { return strings.HasPrefix(c, e) }) {
-			errs = append(errs, fmt.Errorf("exception %q is stale: remove it from releases.go and CHANGELOG.md", e))
+			errs = append(errs, fmt.Errorf("exception %q is stale: remove it from accepted.txt and CHANGELOG.md", e))
 		}
 	}
 	return errors.Join(errs...)

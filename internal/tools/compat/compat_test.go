@@ -35,7 +35,7 @@ func module(t *testing.T, content files) *tree {
 
 func namesOf(t *testing.T, content files) string {
 	t.Helper()
-	list, err := module(t, content).names()
+	list, err := module(t, content).names("./...")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,16 +124,28 @@ func TestExceptions(t *testing.T) {
 	expect(t, compare(old, now, []string{"p.A: removed", "p.B: removed", "p.C: removed"}), `"p.C: removed" is stale`)
 }
 
+// TestOtherPackages: of a package that isn't promised, only what a promised name leads to counts.
+func TestOtherPackages(t *testing.T) {
+	names := func(other string) string {
+		list, err := module(t, files{"p/p.go": `import "example.com/m/q"; var V q.T`, "q/q.go": other}).names("./p")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return list
+	}
+	old := names("type T struct{ A int }; func F() {}")
+	expect(t, compare(old, names("type T struct{ A int }"), nil), "")
+	expect(t, compare(old, names("type T struct{}"), nil), "T.A: removed")
+}
+
 func TestExceptionsAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../../CHANGELOG.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range releases {
-		for _, e := range r.exceptions {
-			if name, _, _ := strings.Cut(e, ":"); !strings.Contains(string(page), "`"+name+"`") {
-				t.Errorf("CHANGELOG.md doesn't list %s", name)
-			}
+	for _, e := range accepted() {
+		if name, _, _ := strings.Cut(e, ":"); !strings.Contains(string(page), "`"+name+"`") {
+			t.Errorf("CHANGELOG.md doesn't list %s", name)
 		}
 	}
 }

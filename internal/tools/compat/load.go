@@ -19,7 +19,7 @@ import (
 
 // pkg is a package as go list describes it.
 type pkg struct {
-	ImportPath, Name, Dir       string
+	ImportPath, Dir             string
 	Standard, DepOnly           bool
 	GoFiles, SFiles, EmbedFiles []string
 	ImportMap                   map[string]string
@@ -36,10 +36,9 @@ type pkg struct {
 // ours reports whether p belongs to the module under test.
 func (p *pkg) ours() bool { return p.Module != nil && p.Module.Main }
 
-// public reports whether other modules can import p.
+// public reports whether p is one of the packages that were asked for, and whether other modules can import it.
 func (p *pkg) public() bool {
-	return p.ours() && p.Name != "main" && len(p.GoFiles) > 0 &&
-		!slices.Contains(strings.Split(p.ImportPath, "/"), "internal")
+	return !p.DepOnly && !slices.Contains(strings.Split(p.ImportPath, "/"), "internal")
 }
 
 // tree is a module's source code. It is type-checked rather than compiled: with an empty build cache, compiling for
@@ -69,7 +68,7 @@ func (t *tree) run(env []string, name string, args ...string) ([]byte, error) {
 // list returns the packages that patterns match on a platform such as "linux/amd64", each after all that it imports.
 func (t *tree) list(platform string, patterns ...string) ([]*pkg, error) {
 	goos, goarch, _ := strings.Cut(platform, "/")
-	const fields = "ImportPath,Name,Dir,Standard,DepOnly,GoFiles,SFiles,EmbedFiles,ImportMap,Module,Error"
+	const fields = "ImportPath,Dir,Standard,DepOnly,GoFiles,SFiles,EmbedFiles,ImportMap,Module,Error"
 	out, err := t.run([]string{"GOOS=" + goos, "GOARCH=" + goarch, "CGO_ENABLED=0", "GOWORK=off"},
 		"go", append([]string{"list", "-e", "-deps", "-json=" + fields}, patterns...)...)
 	if err != nil {

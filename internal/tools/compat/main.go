@@ -1,8 +1,6 @@
-// Compat checks that Go programs written for released versions of Shoal still build, and that go install accepts the
-// module. It runs in the module's root, and needs neither git history nor compiled packages. scripts/compat calls it.
-//
-//	compat              run all checks; the exit status is 1 if one fails
-//	compat names DIR    print the exported names of the tree in DIR, for the directory released
+// Compat checks that Go programs written for the last release still build, that the portable packages build for other
+// platforms, and that go install accepts the module. It runs in the module's root, and needs no compiled packages.
+// scripts/compat calls it. The exit status is 1 if a check fails.
 package main
 
 import (
@@ -11,24 +9,12 @@ import (
 	"strings"
 )
 
+// promised are the packages for other programs: see docs/reference/api.md.
+var promised = []string{"./client", "./api/...", "./spec"}
+
 func main() {
-	switch args := os.Args[1:]; {
-	case len(args) == 0:
-		if !checkAll(newTree(".")) {
-			os.Exit(1)
-		}
-	case len(args) == 2 && args[0] == "names":
-		list, err := newTree(args[1]).names()
-		if err == nil {
-			_, err = fmt.Print(list)
-		}
-		if err != nil {
-			fmt.Fprintln(os.Stderr, "compat:", err)
-			os.Exit(1)
-		}
-	default:
-		fmt.Fprintln(os.Stderr, "usage: compat [names DIR]")
-		os.Exit(2)
+	if !checkAll(newTree(".")) {
+		os.Exit(1)
 	}
 }
 
@@ -44,13 +30,7 @@ func checkAll(t *tree) bool {
 		fmt.Printf("compat: FAILED: %s\n\t%s\n", check, strings.ReplaceAll(err.Error(), "\n", "\n\t"))
 	}
 	report("go install accepts the module", t.installable("./cmd/shoal"))
-	if now, err := t.names(); err != nil {
-		report("list the exported names", err)
-	} else {
-		for _, r := range releases {
-			report("the exported names of "+r.commit+" are kept", r.check(now))
-		}
-	}
+	report("the exported names of the last release are kept", t.keepsNames())
 	for _, p := range platforms {
 		report("packages build for "+p.name, t.builds(p.name, p.packages))
 	}

@@ -7,12 +7,9 @@ import (
 	"slices"
 )
 
-// portable are the packages that build for macOS and Windows: those for programs, those that did in a release,
-// and the commands that only talk to an agent.
-var portable = append([]string{
-	"./client", "./api/...", "./spec", "./cmd/shoal",
-	"./gossip/gossiptest", "./reconcile/...", "./requests", "./ui/uitest",
-}, commands()...)
+// portable are the packages that build for macOS and Windows: those for programs, and the commands that only talk to an
+// agent.
+var portable = slices.Concat(promised, []string{"./cmd/shoal"}, commands())
 
 // commands returns the directories of the commands, without those below linux.
 func commands() []string {
@@ -28,10 +25,7 @@ var platforms = []struct {
 	name     string
 	packages []string
 }{
-	{"darwin/arm64", slices.Concat(portable, []string{
-		"./control/state", "./dns/dnstest", "./gossip", "./ingress", "./ingress/ingresstest", "./ipam", "./overlay",
-		"./overlay/overlaytest", "./peer", "./runtime/volume", "./vip",
-	})},
+	{"darwin/arm64", portable},
 	{"windows/amd64", portable},
 	{"linux/arm64", []string{"./..."}},
 	{"linux/arm", []string{"./cmd/shoal"}},
