@@ -162,7 +162,7 @@ suite_upgrade() {
   done
 }
 
-# The releases' own scenarios and days against today's code, and days that span an upgrade.
+# The last release's own scenarios and days against today's code, and days that span an upgrade.
 suite_behaviour() {
   local packages names
   names=$(named behaviour)

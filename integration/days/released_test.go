@@ -15,7 +15,7 @@ import (
 	"github.com/shoalnet/shoal/integration/internal/released"
 )
 
-// printDay is a program for the tree of a release, which prints the day of a seed.
+// printDay is a program for the tree of the release, which prints the day of a seed.
 const printDay = `package main
 
 import (
@@ -33,51 +33,61 @@ func main() {
 }
 `
 
-// TestReleasedDays plays the fixed days of each release, as its own generator writes them. It leaves those that are
+// TestReleasedDays plays the fixed days of the last release, as its own generator writes them. It leaves those that are
 // still the same to TestDays.
 func TestReleasedDays(t *testing.T) {
 	needReleases(t)
-	for _, release := range released.WithScenarios {
-		for seed, text := range fixedDaysOf(t, release) {
-			if n := number(t, seed); slices.Contains(fixedSeeds, n) && plan.Generate(n, steps).Scenario("") == text {
-				continue
-			}
-			t.Run(release+"/"+seed, func(t *testing.T) {
-				t.Parallel()
-				day, files := plan.ParseScenario([]byte(text))
-				if n, broken, err := (run{start: play.Simulated, known: readKnown(t), logf: t.Logf}).play(t.Context(), day, files); err != nil || n > 0 {
-					t.Errorf("step %d breaks promise %s: %v", n, broken, err)
-				}
-			})
+	accepted, err := released.Accepted()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for seed, text := range releasedDays(t) {
+		if n := number(t, seed); slices.Contains(fixedSeeds, n) && plan.Generate(n, steps).Scenario("") == text {
+			continue
 		}
+		name := "day-" + seed
+		text, err := accepted.Amend(name, text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text == "" {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			day, files := plan.ParseScenario([]byte(text))
+			if n, broken, err := (run{start: play.Simulated, known: readKnown(t), logf: t.Logf}).play(t.Context(), day, files); err != nil || n > 0 {
+				t.Errorf("step %d breaks promise %s: %v", n, broken, err)
+			}
+		})
 	}
 }
 
-// fixedDaysOf returns the scenarios of a release's fixed days, by seed.
-func fixedDaysOf(t *testing.T, release string) map[string]string {
+// releasedDays returns the scenarios of the release's fixed days, by seed.
+func releasedDays(t *testing.T) map[string]string {
 	t.Helper()
 	const test, program = "integration/days/days_test.go", "integration/internal/days/print"
 	tree := t.TempDir()
-	if err := released.Unpack(release, tree, "go.mod", "go.sum", test, "integration/internal/days/plan"); err != nil {
+	if err := released.Unpack(tree, "go.mod", "go.sum", test, "integration/internal/days/plan"); err != nil {
 		t.Fatal(err)
 	}
 	source, _ := os.ReadFile(filepath.Join(tree, test))
 	m := regexp.MustCompile(`(?s)steps += (\d+).*fixedSeeds = \[\]uint64\{([\d, ]+)\}`).FindSubmatch(source)
 	if m == nil {
-		t.Fatalf("%s of %s has no fixed seeds", test, release)
+		t.Fatalf("the release's %s has no fixed seeds", test)
 	}
 	if err := os.CopyFS(filepath.Join(tree, program), fstest.MapFS{"main.go": {Data: []byte(printDay)}}); err != nil {
 		t.Fatal(err)
 	}
 	build := exec.Command("go", "build", "-C", tree, "-buildvcs=false", "-o", "print", "./"+program)
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the generator of %s: %v\n%s", release, err, out)
+		t.Fatalf("build the generator of the release: %v\n%s", err, out)
 	}
 	days := map[string]string{}
 	for seed := range strings.SplitSeq(string(m[2]), ", ") {
 		text, err := exec.Command(filepath.Join(tree, "print"), seed, string(m[1])).Output()
 		if days[seed] = string(text); err != nil || len(text) == 0 {
-			t.Fatalf("the day of seed %s of %s: %v", seed, release, err)
+			t.Fatalf("the release's day of seed %s: %v", seed, err)
 		}
 	}
 	return days

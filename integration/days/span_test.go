@@ -22,8 +22,8 @@ import (
 // spanSteps is the length of a day that spans an upgrade. Each step takes seconds in two labs.
 const spanSteps = 8
 
-// spanSeeds has the generated days of TestSpanningDays, by release.
-var spanSeeds = map[string][]uint64{versionstest.BeforeMesh: {1}, versionstest.BeforeOne: {2}, versionstest.LastReleased: {3}}
+// spanSeeds are those of the generated days of TestSpanningDays.
+var spanSeeds = []uint64{3}
 
 func needReleases(t *testing.T) {
 	t.Helper()
@@ -32,49 +32,41 @@ func needReleases(t *testing.T) {
 	}
 }
 
-// TestSpanningDays plays each day on a release alone, and with an upgrade in its middle. SHOAL_DAYS chooses other seeds.
+// TestSpanningDays plays each day on the last release alone, and with an upgrade in its middle. SHOAL_DAYS chooses other seeds.
 func TestSpanningDays(t *testing.T) {
 	needReleases(t)
-	for _, release := range released.WithUsers {
-		t.Run(release, func(t *testing.T) {
-			s := span{release: release, start: play.OnRelease(versionstest.Build(t, "../..", release, "shoal", ""))}
-			files, _ := filepath.Glob("testdata/spans/*.txtar")
-			for _, file := range files {
-				if release != versionstest.BeforeMesh { // their faults came with the next release
-					break
-				}
-				t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
-					text, err := os.ReadFile(file)
-					if err != nil {
-						t.Fatal(err)
-					}
-					s.steps, s.files = plan.ParseScenario(text)
-					s.check(t)
-				})
+	s := span{start: play.OnRelease(versionstest.Build(t, "../..", versionstest.LastReleased, "shoal", ""))}
+	files, _ := filepath.Glob("testdata/spans/*.txtar")
+	for _, file := range files {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
 			}
-			for _, seed := range chosen(t, spanSeeds[release]) {
-				t.Run(fmt.Sprint(seed), func(t *testing.T) {
-					day := plan.Spanning(seed, spanSteps)
-					s.steps, s.files = day.Steps, day.Texts()
-					s.check(t)
-				})
-			}
+			s.steps, s.files = plan.ParseScenario(text)
+			s.check(t)
+		})
+	}
+	for _, seed := range chosen(t, spanSeeds) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			day := plan.Spanning(seed, spanSteps)
+			s.steps, s.files = day.Steps, day.Texts()
+			s.check(t)
 		})
 	}
 }
 
 // span is a day with an upgrade.
 type span struct {
-	release string
-	start   play.Start
-	steps   []plan.Step
-	files   map[string][]byte
+	start play.Start
+	steps []plan.Step
+	files map[string][]byte
 }
 
 // check fails for each difference that isn't accepted. The two clusters can choose different nodes, so a difference
 // counts only if it comes three times.
 func (s span) check(t *testing.T) {
-	accepted, err := released.Accepted(s.release)
+	accepted, err := released.Accepted()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +74,7 @@ func (s span) check(t *testing.T) {
 	for try := 0; try < 3 && (lasting == nil || len(lasting) > 0); try++ {
 		found, err := s.compare(t.Context(), t.Logf, func(text string) bool {
 			return slices.ContainsFunc(accepted, func(d released.Difference) bool {
-				return d.Where == "day" && regexp.MustCompile(d.Old).MatchString(text)
+				return d.Where == released.Upgrade && regexp.MustCompile(d.Old).MatchString(text)
 			})
 		})
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 
 const (
 	needsPackets = "its state needs the kernel's packets or sockets"
-	spansDays    = "its state needs an upgrade: TestUpgradeChoices of integration/days follows it"
+	spansDays    = "its state needs an upgrade"
 )
 
 // unfollowed says why no scenario follows a proposed command.

@@ -1,5 +1,5 @@
-// Package released has what the tests of compatibility know of Shoal's releases: their files, and the differences from
-// them that are accepted.
+// Package released has what the tests of compatibility know of Shoal's last release: its files, and the differences from
+// it that are accepted.
 package released
 
 import (
@@ -13,14 +13,9 @@ import (
 	"github.com/shoalnet/shoal/internal/testkit/versionstest"
 )
 
-// WithUsers are the releases on which a day can be played. The older ones have no users.
-var WithUsers = []string{versionstest.BeforeMesh, versionstest.BeforeOne, versionstest.LastReleased}
-
-// WithScenarios are the releases that have scenarios and days of their own.
-var WithScenarios = []string{versionstest.BeforeOne, versionstest.LastReleased}
-
-// Unpack writes some files and directories of a release into dir.
-func Unpack(release, dir string, paths ...string) error {
+// Unpack writes some files and directories of the release into dir.
+func Unpack(dir string, paths ...string) error {
+	const release = versionstest.LastReleased
 	root, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
 	if err != nil {
 		return fmt.Errorf("find the repository: %w", err)
@@ -42,29 +37,56 @@ var accepted string
 
 // Difference is an entry of accepted.txt.
 type Difference struct {
-	Harm  string // of the old result
-	Where string // "day", or the name of a scenario
-	Old   string // a line of that scenario, or a pattern for a day's difference
+	Where string // the name of a scenario, "day-" and a seed, or Upgrade
+	Old   string // a line of that scenario or day, or empty for all of it; with Upgrade a pattern
 	New   string // the line that replaces it
 }
 
-// Accepted returns the accepted differences from a release.
-func Accepted(release string) ([]Difference, error) { return parse(accepted, release) }
+// Upgrade is the Where of a difference in a day that spans an upgrade.
+const Upgrade = "upgrade"
 
-func parse(text, release string) (out []Difference, _ error) {
-	harm := ""
+// Differences are entries of accepted.txt.
+type Differences []Difference
+
+// Accepted returns the accepted differences from the release.
+func Accepted() (Differences, error) { return parse(accepted) }
+
+func parse(text string) (out Differences, _ error) {
+	explained := false
 	for line := range strings.Lines(text) {
 		entry := strings.TrimSpace(line)
-		switch head, change, ok := strings.Cut(entry, ": "); {
+		where, change, _ := strings.Cut(entry, ": ")
+		switch {
 		case entry == "" || entry[0] == '#':
 		case line[0] != ' ':
-			harm = entry
-		case !ok || harm == "" || len(strings.Fields(head)) != 2:
-			return nil, fmt.Errorf("accepted.txt: %q: write RELEASE WHERE: DIFFERENCE, below the harm of the old result", entry)
-		case strings.Fields(head)[0] == release:
+			explained = true
+		case !explained || strings.Contains(where, " "):
+			return nil, fmt.Errorf("accepted.txt: %q: write WHERE or WHERE: DIFFERENCE, below the harm of the old result", entry)
+		default:
 			old, now, _ := strings.Cut(change, " =>")
-			out = append(out, Difference{harm, strings.Fields(head)[1], old, strings.TrimSpace(now)})
+			out = append(out, Difference{where, old, strings.TrimSpace(now)})
 		}
 	}
 	return out, nil
+}
+
+// Amend returns the text of a scenario or a day of the release with its accepted changes, or "" if it is left out.
+func (ds Differences) Amend(name, text string) (string, error) {
+	for _, d := range ds {
+		if d.Where != name {
+			continue
+		}
+		if d.Old == "" {
+			return "", nil
+		}
+		before, after, found := strings.Cut(text, "\n"+d.Old+"\n")
+		if !found {
+			return "", fmt.Errorf("accepted.txt: %s of the release has no line %q", name, d.Old)
+		}
+		if d.New != "" {
+			before += "\n" + d.New
+		}
+		text = before + "\n" + after
+	}
+	return text, nil
 }

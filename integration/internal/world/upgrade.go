@@ -21,13 +21,10 @@ func (w *World) install(program string) error {
 	return os.Rename(next, filepath.Join(w.binaries, "shoal"))
 }
 
-// Today returns the path of the shoal under test.
-func Today() string { return filepath.Join(binaries, "shoal") }
-
 // Upgrade gives a world of ReleaseLab today's shoal, as docs/operate/upgrade.md says: one agent after the other. It returns when
 // the feature level has risen.
 func (w *World) Upgrade(ctx context.Context) error {
-	if err := w.install(Today()); err != nil {
+	if err := w.install(filepath.Join(binaries, "shoal")); err != nil {
 		return err
 	}
 	for _, n := range w.Nodes {

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// difference is something that a release did differently.
+// difference is something that the release did differently.
 type difference struct {
-	text   string // "COMMIT SUBJECT: WHAT", which accepted.txt matches
+	text   string // "SUBJECT: WHAT", which accepted.txt matches
 	detail string // for the person who reads the failure
 }
 

@@ -88,7 +88,7 @@ func parseFields(text string) fields {
 }
 
 // lostIn returns the fields that are gone or different now. It leaves out those below a field that is gone.
-func (f fields) lostIn(now fields, commit string) (out []difference) {
+func (f fields) lostIn(now fields) (out []difference) {
 	var gone []string
 	for _, path := range slices.Sorted(maps.Keys(f)) {
 		below := func(above string) bool {
@@ -97,9 +97,9 @@ func (f fields) lostIn(now fields, commit string) (out []difference) {
 		switch value, ok := now[path]; {
 		case value == f[path] || slices.ContainsFunc(gone, below):
 		case !ok:
-			gone, out = append(gone, path), append(out, difference{text: fmt.Sprintf("%s %s: gone", commit, path)})
+			gone, out = append(gone, path), append(out, difference{text: path + ": gone"})
 		default:
-			out = append(out, difference{text: fmt.Sprintf("%s %s: %s -> %s", commit, path, f[path], value)})
+			out = append(out, difference{text: fmt.Sprintf("%s: %s -> %s", path, f[path], value)})
 		}
 	}
 	return out

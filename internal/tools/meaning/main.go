@@ -1,9 +1,9 @@
-// Meaning checks that stack files and the answers of Docker's API mean what they meant to released versions of Shoal.
+// Meaning checks that stack files and the answers of Docker's API mean what they meant to the last release.
 // It compares a build with the recordings in the directory released, in a lab, so it needs root. It runs in the
 // module's root. scripts/compat calls it.
 //
-//	meaning BINARY                  compare; the exit status is 1 if a difference isn't accepted
-//	meaning record COMMIT BINARY    record what the build of a released commit does
+//	meaning BINARY           compare; the exit status is 1 if a difference isn't accepted
+//	meaning record BINARY    record what the release's build does
 //
 // cases has the stack files. accepted.txt lists the known differences, each with its words in CHANGELOG.md or
 // docs/operate/upgrade.md.
@@ -16,7 +16,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 )
@@ -42,16 +41,16 @@ func run(args []string) error {
 	switch {
 	case len(args) == 1:
 		return inLab(ctx, args[0], check)
-	case len(args) == 3 && args[0] == "record":
-		return inLab(ctx, args[2], func(ctx context.Context, s *site) error { return record(ctx, s, args[1]) })
+	case len(args) == 2 && args[0] == "record":
+		return inLab(ctx, args[1], record)
 	}
-	return errors.New("usage: meaning BINARY, or meaning record COMMIT BINARY")
+	return errors.New("usage: meaning BINARY, or meaning record BINARY")
 }
 
-// recording returns the path of a release's file of stacks or answers.
-func recording(commit, kind string) string { return filepath.Join(home, "released", commit+"."+kind) }
+// recording returns the path of the release's file of stacks or answers.
+func recording(kind string) string { return filepath.Join(home, "released", kind+".txt") }
 
-func record(ctx context.Context, s *site, commit string) error {
+func record(ctx context.Context, s *site) error {
 	answers, err := s.answers(ctx)
 	if err != nil {
 		return err
@@ -60,34 +59,26 @@ func record(ctx context.Context, s *site, commit string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.WriteFile(recording(commit, "answers"), []byte(answers.String()), 0o644),
-		os.WriteFile(recording(commit, "stacks"), stacks, 0o644))
+	return errors.Join(os.WriteFile(recording("answers"), []byte(answers.String()), 0o644),
+		os.WriteFile(recording("stacks"), stacks, 0o644))
 }
 
 func check(ctx context.Context, s *site) error {
-	files, _ := filepath.Glob(recording("*", "stacks")) // the pattern is valid
-	if len(files) == 0 {
-		return errors.New("there are no recordings: run this in the module's root")
+	was, err := os.ReadFile(recording("answers"))
+	if err != nil {
+		return fmt.Errorf("%w: run this in the module's root", err)
 	}
 	now, err := s.answers(ctx)
 	if err != nil {
 		return err
 	}
-	var found []difference
-	for _, file := range files {
-		commit := strings.TrimSuffix(filepath.Base(file), ".stacks")
-		was, err := os.ReadFile(recording(commit, "answers"))
-		if err != nil {
-			return err
-		}
-		stacks, count, err := s.checkStacks(ctx, commit)
-		if err != nil {
-			return err
-		}
-		old := parseFields(string(was))
-		found = append(append(found, stacks...), old.lostIn(now, commit)...)
-		fmt.Printf("compat: compared %d stacks and %d fields of Docker's answers with %s\n", count, len(old), commit)
+	found, count, err := s.checkStacks(ctx)
+	if err != nil {
+		return err
 	}
+	old := parseFields(string(was))
+	found = append(found, old.lostIn(now)...)
+	fmt.Printf("compat: compared %d stacks and %d fields of Docker's answers with the last release\n", count, len(old))
 	list, err := os.ReadFile(filepath.Join(home, "accepted.txt"))
 	changelog, changelogErr := os.ReadFile("CHANGELOG.md")
 	steps, stepsErr := os.ReadFile("docs/operate/upgrade.md")

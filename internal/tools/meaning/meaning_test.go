@@ -19,20 +19,20 @@ func TestLostFields(t *testing.T) {
 	}
 	was := of(`{"Nets":{"default":{"IP":"10.0.0.2"}},"State":"running","Pid":1,"List":[{"Name":"a"},{"Name":"b"}],"None":null}`)
 	now := of(`{"Nets":{"bridge":{"IP":"10.0.0.3"}},"State":"up","Pid":2,"List":[{"Name":"b"},{"Name":"a"}],"New":true}`)
-	want := `[{r GET /c body.Nets.default: gone } {r GET /c body.State: "running" -> "up" }]`
-	if got := fmt.Sprint(was.lostIn(now, "r")); got != want {
+	want := `[{GET /c body.Nets.default: gone } {GET /c body.State: "running" -> "up" }]`
+	if got := fmt.Sprint(was.lostIn(now)); got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
 
 func TestJudge(t *testing.T) {
-	found := []difference{{text: "r stack a: stops at 1.yml:2"}}
+	found := []difference{{text: "stack a: stops at 1.yml:2"}}
 	for _, c := range []struct{ list, want string }{
-		{"two files\n  * stack a: stops at 1.yml:2\n", ""},
-		{"", "r stack a: stops"},
-		{"two files\n  r stack a: stops at 1.yml:3\n", "matches no difference"},
-		{"one file\n  r stack a: *\n", `lacks the words "one file"`},
-		{"  r stack a: *\n", "follows no words"},
+		{"two files\n  * a: stops at 1.yml:2\n", ""},
+		{"", "stack a: stops"},
+		{"two files\n  stack a: stops at 1.yml:3\n", "matches no difference"},
+		{"one file\n  stack a: *\n", `lacks the words "one file"`},
+		{"  stack a: *\n", "follows no words"},
 	} {
 		err := judge(found, c.list, "a volume in two\nfiles")
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {

@@ -108,11 +108,11 @@ func (s *site) recordStacks(ctx context.Context) (out []byte, _ error) {
 	return out, nil
 }
 
-// checkStacks restores each stack as a release has deployed it, and plans a deploy of the same files. It returns the
+// checkStacks restores each stack as the release has deployed it, and plans a deploy of the same files. It returns the
 // plans that aren't empty, and the number of stacks.
-func (s *site) checkStacks(ctx context.Context, commit string) (out []difference, count int, _ error) {
+func (s *site) checkStacks(ctx context.Context) (out []difference, count int, _ error) {
 	cases, err := readCases()
-	text, other := os.ReadFile(recording(commit, "stacks"))
+	text, other := os.ReadFile(recording("stacks"))
 	if err := errors.Join(err, other); err != nil {
 		return nil, 0, err
 	}
@@ -123,19 +123,19 @@ func (s *site) checkStacks(ctx context.Context, commit string) (out []difference
 	}
 	for _, name := range slices.Sorted(maps.Keys(cases)) {
 		if recorded[name] == nil {
-			return nil, 0, fmt.Errorf("%s has no recording of the stack %s: run 'scripts/compat record'", commit, name)
+			return nil, 0, fmt.Errorf("there is no recording of the stack %s: run 'scripts/compat record'", name)
 		}
 		if recorded[name][0] == "refused" {
 			continue
 		}
 		count++
 		if err := s.restore(ctx, recorded[name]); err != nil {
-			return nil, 0, fmt.Errorf("restore the stack %s of %s: %w", name, commit, err)
+			return nil, 0, fmt.Errorf("restore the stack %s: %w", name, err)
 		}
-		found, err := s.plan(ctx, commit+" stack "+name, cases[name])
+		found, err := s.plan(ctx, "stack "+name, cases[name])
 		if fixed := cases[name].fixed(); err == nil && found != nil && fixed != nil {
 			out = append(out, found...)
-			found, err = s.plan(ctx, commit+" fixed stack "+name, fixed)
+			found, err = s.plan(ctx, "fixed stack "+name, fixed)
 		}
 		if err := errors.Join(err, s.clear(ctx)); err != nil {
 			return nil, 0, err
