@@ -222,3 +222,25 @@ func TestLiftToFloor(t *testing.T) {
 		}
 	}
 }
+
+// TestSealedStoreIsErased: the unlock key must not open a removed secret either.
+func TestSealedStoreIsErased(t *testing.T) {
+	t.Parallel()
+	n := currentNode(t, "node1")
+	n.seal, n.tune.Erase = NewSealKey(), 50*time.Millisecond
+	n.start()
+	if _, err := n.mgr.Bootstrap(testCtx(t), testCluster, testTrust); err != nil {
+		t.Fatal(err)
+	}
+	nodes := []*simNode{n}
+	propose(t, nodes, createSecret("a", "first-secret"))
+	propose(t, nodes, removeSecret("a"))
+	removed := n.mgr.raft.AppliedIndex()
+	eventually(t, "the log has no entry with the secret", func() error {
+		if erased, _ := n.mgr.store.GetUint64(keyErased); erased+1 < removed {
+			return fmt.Errorf("erased up to %d of %d", erased, removed)
+		}
+		return nil
+	})
+	restarts(t, n, nodes)
+}

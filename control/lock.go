@@ -225,6 +225,7 @@ type sealedSink struct {
 	raft.SnapshotSink
 	seal cipher.AEAD
 	b    []byte
+	done bool
 }
 
 // Write implements io.Writer.
@@ -233,8 +234,12 @@ func (s *sealedSink) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Close implements io.Closer.
+// Close implements io.Closer. Raft calls it again after the state machine.
 func (s *sealedSink) Close() error {
+	if s.done {
+		return nil
+	}
+	s.done = true
 	if _, err := s.SnapshotSink.Write(s.seal.Seal(nil, nil, s.b, snapshotName)); err != nil {
 		return errors.Join(err, s.SnapshotSink.Cancel())
 	}

@@ -119,9 +119,14 @@ func (s *store) copySnapshots(from *store) error {
 	}
 	needed := newestSnapshot(from.snaps)
 	_, trans := raft.NewInmemTransport("") // only for how addresses are written
+	copied := map[entryID]bool{} // two copies of one entry's snapshots can get the same name
 	for _, m := range slices.Backward(metas) {
+		id := entryID{m.Term, m.Index}
+		if copied[id] {
+			continue
+		}
 		_, r, err := from.snapshots().Open(m.ID)
-		if err != nil && (entryID{m.Term, m.Index}) != needed {
+		if err != nil && id != needed {
 			continue // it is damaged, and Raft would skip it, too
 		} else if err != nil {
 			return err
@@ -134,6 +139,7 @@ func (s *store) copySnapshots(from *store) error {
 		if err = errors.Join(err, r.Close()); err != nil {
 			return fmt.Errorf("snapshot %s: %w", m.ID, err)
 		}
+		copied[id] = true
 	}
 	return nil
 }
