@@ -132,6 +132,7 @@ func (v *service) renewPrevious(old spec.ServiceSpec) {
 
 // retell gives the tasks that stay the service's way to pull. Their nodes may have to pull again.
 func (s *State) retell(v *service) {
+	s.forgetOldLogins(v)
 	want := v.Spec.Task
 	for i, t := range v.tasks {
 		if t.rev == v.rev && (t.Live() || t.holds()) && (t.Spec.RegistryAuth != want.RegistryAuth || t.Spec.Pull != want.Pull) {
