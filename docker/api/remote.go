@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker/internal/containers"
@@ -12,8 +13,8 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Unlike Docker, a manager finds the containers of other nodes, but only by a full ID or the full name of a replica. Scripts
-// mean their own node's container by any other name. A change of another node's container leaves events.
+// Unlike Docker, a manager finds the containers of other nodes, but only by a full ID or the name of a replica. Scripts mean
+// their own node's container by any other name. A change of another node's container leaves events.
 
 // remote asks the managers for a container that this node hasn't by exactly that name or ID.
 func (e engine) remote(ctx context.Context, ref string) (none containers.Container, _ error) {
@@ -25,8 +26,8 @@ func (e engine) remote(ctx context.Context, ref string) (none containers.Contain
 		return none, err
 	}
 	elsewhere := t.GetNode() != e.id()
-	exact := t.GetId() == ref || t.GetService() != "" && t.GetName() == ref
-	if elsewhere && !exact && !e.readOnly {
+	target, changes := ctx.Value(targetKey{}).(*containers.Container)
+	if elsewhere && !reachesOtherNodes(ref, t, changes) && !e.readOnly {
 		return none, client.ErrNotFound
 	}
 	c := containers.OfRecord(t)
@@ -38,10 +39,20 @@ func (e engine) remote(ctx context.Context, ref string) (none containers.Contain
 			c = now
 		}
 	}
-	if target, changes := ctx.Value(targetKey{}).(*containers.Container); changes && elsewhere && t.GetNode() != "" {
+	if changes && elsewhere && t.GetNode() != "" {
 		*target = c
 	}
 	return c, nil
+}
+
+// reachesOtherNodes reports whether a reference may mean a task of another node. A replica's short name, like web.1, is
+// enough for a call that doesn't change the container.
+func reachesOtherNodes(ref string, t *shoalv1.Task, changes bool) bool {
+	if t.GetService() == "" || t.GetId() == ref {
+		return t.GetId() == ref
+	}
+	short := strings.Contains(ref, ".") && strings.HasPrefix(t.GetName(), ref+".")
+	return t.GetName() == ref || short && !changes
 }
 
 // targetKey is where the context of a call that changes a container has that container, if it is another node's.

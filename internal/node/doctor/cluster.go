@@ -28,7 +28,6 @@ type Cluster struct {
 	Services []*shoalv1.Service
 	Tasks    []*shoalv1.Task
 	Volumes  *shoalv1.ListVolumesResponse // nil: the leader doesn't say
-	Settings *shoalv1.ShowClusterResponse // the same
 }
 
 // AskLeader returns what the leader knows of the node with an ID. With full, it also asks for all lists.
@@ -81,9 +80,5 @@ func (c *Cluster) list(ctx context.Context, leader rpc.ControlClient) error {
 		return err
 	}
 	c.Volumes = volumes
-	settings, err := leader.ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
-	if err == nil {
-		c.Settings = settings
-	}
-	return err
+	return nil
 }
