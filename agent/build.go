@@ -103,7 +103,7 @@ func (m *member) buildControl() {
 			node.Role = spec.RoleManager
 			return control.ManagerConfig{
 				Node: node, Peer: m.peer, RaftListener: m.raft, Liveness: m.directory.Liveness, Present: paths.Present,
-				Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Log: m.log,
+				Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Resolvers: m.cfg.Resolvers, Log: m.log,
 				DefaultIssuer: m.cfg.DefaultIssuer, DNSCommand: m.cfg.DNSCommand, Moved: m.finder.Moved,
 				Outside: m.cfg.Outside, Disk: m.disk, ImagePlatforms: imagesnode.Platforms(m.cfg.Images),
 			}

@@ -199,6 +199,8 @@ type Config struct {
 	Cleanup func() error
 	// HostRoutes are prefixes the machine reaches elsewhere.
 	HostRoutes func() []netip.Prefix
+	// Resolvers returns the other machines that this one asks for names. It may be nil.
+	Resolvers func() []netip.Addr
 	// NameServer starts the process that answers the tasks' queries. If it is nil, the agent answers them itself, with
 	// Upstreams, DNSStale and Dial.
 	NameServer NameServerLauncher

@@ -82,6 +82,8 @@ type ManagerConfig struct {
 	// HostRoutes are prefixes that this machine reaches elsewhere: no new
 	// subnet may overlap one.
 	HostRoutes func() []netip.Prefix
+	// Resolvers returns those of this machine, which subnets from the pools avoid. It may be nil.
+	Resolvers func() []netip.Addr
 	Log        *slog.Logger
 	Tuning     Tuning
 	// DefaultIssuer is the ACME directory for routes in a cluster that has chosen none; empty: the cluster's CA.

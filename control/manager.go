@@ -54,6 +54,9 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	if cfg.Liveness == nil {
 		cfg.Liveness = func() map[string]spec.Liveness { return nil }
 	}
+	if cfg.Resolvers == nil {
+		cfg.Resolvers = func() []netip.Addr { return nil }
+	}
 	if cfg.HostRoutes == nil {
 		cfg.HostRoutes = func() []netip.Prefix { return nil }
 	}
@@ -179,7 +182,9 @@ func (m *Manager) Bootstrap(ctx context.Context, c state.Cluster, trust *state.T
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
-	if _, err := m.Propose(ctx, state.Command{InitCluster: &state.InitCluster{Cluster: c, DefaultNetwork: spec.NewID(), HostRoutes: m.cfg.HostRoutes(), Trust: trust, Level: m.cfg.Node.Level}}); err != nil {
+	first := &state.InitCluster{Cluster: c, DefaultNetwork: spec.NewID(), HostRoutes: m.cfg.HostRoutes(), Trust: trust, Level: m.cfg.Node.Level}
+	first.GuideSubnet(append(m.cfg.Resolvers(), m.cfg.Node.Addr))
+	if _, err := m.Propose(ctx, state.Command{InitCluster: first}); err != nil {
 		return spec.Node{}, err
 	}
 	n := m.cfg.Node

@@ -173,7 +173,7 @@ func TestCauses(t *testing.T) {
 		{name: "only IPv6", breaks: []string{whoamiOn2 + "--name six --network both -- LISTEN :::80"},
 			from: "cli", to: "six:80", works: true, service: "six", cause: `listens only on IPv6 \(\[::\]:80\)`},
 		{name: "one network's address", breaks: []string{whoamiOn2 + "--name half --network back --network app -- LISTEN eth0:80"},
-			from: "cli", to: "half:80", service: "half", cause: `listens only on 10\.0\.2\.\d+:80, so connections to 10\.0\.1\.\d+ are refused`},
+			from: "cli", to: "half:80", service: "half", cause: `listens only on 10\.56\.2\.\d+:80, so connections to 10\.56\.1\.\d+ are refused`},
 	}
 	// These come first, so that they are older than the others when those are found.
 	b.run(whoamiOn2+"--name worker --network app -- sleep 1d",
@@ -255,8 +255,8 @@ func TestCausesInTurn(t *testing.T) {
 			from: "cli", to: "ill:80", service: "ill", cause: "exit status 3: no database", doctorOn: manager},
 		fault{name: "a rule refuses", breaks: service("guarded", "--network app --allow-from srv -- WHOAMI"), mends: remove("guarded"),
 			from: "cli", to: "guarded:80", cause: "-", trace: `accepts connections only from service=srv \(--allow-from\)`},
-		fault{name: "different networks", breaks: []string{"node1 shoal run -d --name apart --node node2 --network back --ip 10.0.2.50 -- WHOAMI"}, mends: []string{"node1 shoal rm -f apart"},
-			from: "cli", to: "10.0.2.50:80", cause: "-", trace: "address of apart, on a network that the source isn't on"},
+		fault{name: "different networks", breaks: []string{"node1 shoal run -d --name apart --node node2 --network back --ip 10.56.2.50 -- WHOAMI"}, mends: []string{"node1 shoal rm -f apart"},
+			from: "cli", to: "10.56.2.50:80", cause: "-", trace: "address of apart, on a network that the source isn't on"},
 	)
 
 	if err := b.Kill(t.Context(), "node2"); err != nil {

@@ -49,9 +49,9 @@ func testDoctor(t *testing.T, s site) {
 	mend("node1", first("node1", `^warning +firewall .*port 7946`))
 	well()
 
-	s.ok("node2", "ip route add 10.0.1.0/24 dev eth0")
-	first("node2", `^warning +subnets +subnet 10.0.1.0/24 of network app overlaps.*another --subnet$`)
-	s.ok("node2", "ip route del 10.0.1.0/24 dev eth0")
+	s.ok("node2", "ip route add 10.56.1.0/24 dev eth0")
+	first("node2", `^warning +subnets +subnet 10.56.1.0/24 of network app overlaps.*another --subnet$`)
+	s.ok("node2", "ip route del 10.56.1.0/24 dev eth0")
 	s.ok("node1", "shoal svc create -q -d --name lost --constraint node.labels.disk==ssd -- sleep 1000")
 	first("node1", `^warning +services +lost has 0 of 1 replicas: no node matches constraint node.labels.disk==ssd`)
 	s.ok("node1", "shoal node update --label-add disk=ssd node2")

@@ -131,7 +131,7 @@ func (f *fourWays) ignoresNoise(lasts time.Duration) {
 		scan := []string{"nmap", kind, "-n", "-Pn", "--host-timeout", "10s", "-p", "20-100,443,8079-8082"}
 		f.repeat(5*time.Second, func() { _, _ = f.client(append(scan, "172.30.0.1-2")...) }) // its result doesn't matter
 		f.repeat(5*time.Second, func() {
-			f.on("node1", append([]string{"ip", "netns", "exec", f.taskSpace("scanner")}, append(scan, "--send-ip", "10.0.1.1-12", f.out)...)...)
+			f.on("node1", append([]string{"ip", "netns", "exec", f.taskSpace("scanner")}, append(scan, "--send-ip", "10.56.1.1-12", f.out)...)...)
 		})
 	}
 	f.repeat(time.Second, func() { f.on("node1", "shoal", "exec", "client", bin+"/load", "-n", "1", "http://db/") })

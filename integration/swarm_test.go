@@ -81,7 +81,7 @@ var changing = []struct {
 	{regexp.MustCompile(`(\S)[ \t][ \t]+`), "$1  "},
 	{regexp.MustCompile(`(?m) +$`), ""},
 	{regexp.MustCompile(`(\w)@sha256:[0-9a-f]{64}`), "$1"},
-	{regexp.MustCompile(`\b10\.0\.\d+\.\d+`), "10.0.x.y"},
+	{regexp.MustCompile(`\b10\.(0|56)\.\d+\.\d+`), "10.0.x.y"},
 	{regexp.MustCompile(`\b30\d\d\d(->\d+/)`), "PORT$1"},
 	{regexp.MustCompile(`(\.PublishedPort =) 30\d\d\d\b`), "$1 PORT"},
 	// Fields of other versions, and the address that published ports have on a swarm's own network.

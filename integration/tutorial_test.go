@@ -109,7 +109,7 @@ func tutorialSteps(page string) []tutorialStep {
 // tutorialVariables matches what differs between runs: a replica of web with its node, IDs, addresses of the
 // overlay, and which manager leads.
 var tutorialVariables = regexp.MustCompile(
-	`web[.-]\d[.-]\w{12}( node\d)?|\b[a-z0-9]{12}\b|\b10\.0\.\d+\.\d+|\b(leader|manager)\b`)
+	`web[.-]\d[.-]\w{12}( node\d)?|\b[a-z0-9]{12}\b|\b10\.56\.\d+\.\d+|\b(leader|manager)\b`)
 
 // missingFrom returns the shown lines that the output lacks. A line that ends in "…" stands for a longer one.
 func (s tutorialStep) missingFrom(output string) (missing []string) {

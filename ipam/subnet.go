@@ -10,7 +10,7 @@ import (
 )
 
 // DefaultPool and DefaultBits are Docker Swarm's: a /24 per network out of
-// 10.0.0.0/8.
+// 10.0.0.0/8. See also [FirstChoice].
 var DefaultPool = netip.MustParsePrefix("10.0.0.0/8")
 
 const (

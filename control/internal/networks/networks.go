@@ -22,11 +22,12 @@ type Networks struct {
 	h          *leader.Host
 	steps      *encryptionleader.Steps
 	hostRoutes func() []netip.Prefix
+	Resolvers  Resolvers
 }
 
 // New returns Networks. No new subnet overlaps one of hostRoutes.
 func New(h *leader.Host, steps *encryptionleader.Steps, hostRoutes func() []netip.Prefix) *Networks {
-	return &Networks{h, steps, hostRoutes}
+	return &Networks{h: h, steps: steps, hostRoutes: hostRoutes}
 }
 
 // FromRequest returns the network that a request asks for.
@@ -85,6 +86,8 @@ func (s *Networks) Creation(r *shoalv1.CreateNetworkRequest, id string) (*state.
 
 // Create proposes a Creation once, also if the call with that header is a repetition.
 func (s *Networks) Create(ctx context.Context, header http.Header, c *state.CreateNetwork) (*shoalv1.Network, error) {
+	resolvers := s.Resolvers.All()
+	s.h.Read(func(st *state.State) { st.GuideSubnet(c, resolvers) })
 	n := c.Network
 	res, err := s.h.CreateOnce(ctx, header, state.Command{CreateNetwork: c}, s.h.Propose)
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {

@@ -130,6 +130,13 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 		}
 		return rs
 	}
+	resolvers := dns.Beyond(resolvConfPath)
+	cfg.Resolvers = func() (out []netip.Addr) {
+		for _, at := range resolvers() {
+			out = append(out, at.Addr())
+		}
+		return out
+	}
 	cfg.Dial = nl.Dial
 	cfg.SearchDomains = func() []string { return dns.SearchDomains(resolvConfPath) }
 	// The kernel's out-of-memory killer takes tasks first; what this process starts

@@ -1,0 +1,24 @@
+package dns
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// stubConf lists the resolvers to which systemd-resolved passes its queries on.
+const stubConf = "/run/systemd/resolve/resolv.conf"
+
+// Beyond returns a function that gives the resolvers of a resolv.conf(5) that are other machines. For a stub on a loopback
+// address it gives those of systemd-resolved, if that runs.
+func Beyond(path string) func() []netip.AddrPort { return beyond(Upstreams(path), Upstreams(stubConf)) }
+
+func beyond(listed, behindStub func() []netip.AddrPort) func() []netip.AddrPort {
+	local := func(a netip.AddrPort) bool { return a.Addr().IsLoopback() }
+	return func() []netip.AddrPort {
+		all := slices.Clone(listed())
+		if slices.ContainsFunc(all, local) {
+			all = append(all, behindStub()...)
+		}
+		return slices.DeleteFunc(all, local)
+	}
+}
