@@ -72,7 +72,7 @@ func (s *Server) networkConnect(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case isStatus(err, http.StatusConflict) && c.Task != nil && !c.Runs(): // Docker takes that for done
 	case isStatus(err, http.StatusConflict):
-		return status(http.StatusForbidden, "endpoint with name %s already exists in network %s", in.Container, shownName(n, c))
+		return status(http.StatusForbidden, "endpoint with name %s already exists in network %s", in.Container, shownName(n))
 	case err != nil:
 		return err
 	default:

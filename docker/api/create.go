@@ -196,15 +196,22 @@ func (s *Server) toTask(ctx context.Context, run docker.Run, h *container.HostCo
 	if err := findNamespaceOwners(ctx, s.container, &run.Task, h); err != nil {
 		return nil, err
 	}
+	if len(run.Networks) == 0 && run.Task.NetworkOf == "" {
+		run.Networks = []spec.NetworkAttachment{{Network: spec.DefaultNetwork}}
+	}
+	onBridge := len(run.Networks) == 0 || run.Networks[0].Network == spec.DefaultNetwork
 	for i, a := range run.Networks {
+		if a.Network == spec.DefaultNetwork { // Docker's other name for it
+			a.Network = containers.Bridge
+		}
 		if run.Networks[i].Network, err = e.networkOf(ctx, e.id(), a.Network); err != nil {
 			return nil, err
 		}
 	}
-	// Only links on the default network set variables, and need their target to exist.
+	// Only links on the network bridge set variables, and need their target to exist.
 	var legacy, others []string
 	for i, l := range run.Task.Links {
-		if i < len(h.Links) && (len(run.Networks) == 0 || run.Networks[0].Network == spec.DefaultNetwork) {
+		if i < len(h.Links) && onBridge {
 			legacy = append(legacy, containers.Link(l))
 		} else {
 			others = append(others, containers.Link(l))

@@ -73,8 +73,9 @@ func (s *Server) nodeNetworks(ctx context.Context) (all []*shoalv1.Network, err 
 			continue
 		}
 		n := &shoalv1.Network{}
-		if i := has(spec.DefaultNetwork); i >= 0 && name == containers.Bridge {
+		if i := has(spec.NodeBridge(m.GetNode().GetId())); i >= 0 && name == containers.Bridge {
 			n = proto.CloneOf(all[i])
+			all = slices.Delete(all, i, i+1)
 		}
 		n.Id, n.Name, n.Driver = name, name, driver
 		all = append(all, n)
@@ -115,6 +116,9 @@ func (s *Server) shownNetwork(ctx context.Context, ref string) (*shoalv1.Network
 // networkOf returns the ID of a node's bridge that has a name, which comes first for that node's containers. It returns
 // other refs unchanged.
 func (e engine) networkOf(ctx context.Context, node, ref string) (string, error) {
+	if ref == containers.Bridge {
+		return e.bridgeOf(ctx, node)
+	}
 	if !e.ownsNames() || slices.Contains([]string{spec.DefaultNetwork, spec.HostNetwork, spec.NoneNetwork}, ref) {
 		return ref, nil
 	}
@@ -125,10 +129,11 @@ func (e engine) networkOf(ctx context.Context, node, ref string) (string, error)
 	return ref, err
 }
 
-// network finds a network of the cluster. Of several nodes' bridges with one name, it finds this node's.
+// network finds a network of the cluster. Of several nodes' bridges with one name, it finds this node's. For a service,
+// the default network stands in for "bridge".
 func (e engine) network(ctx context.Context, ref string) (*shoalv1.Network, error) {
 	ns, _, err := e.Networks(ctx, ref)
-	if err != nil {
+	if err != nil && ref != containers.Bridge {
 		if own, _ := e.networkOf(ctx, e.id(), ref); own != ref {
 			ns, _, err = e.Networks(ctx, own)
 		}
@@ -249,6 +254,9 @@ func (s *Server) networkInspect(w http.ResponseWriter, r *http.Request) error {
 	n, err := s.shownNetwork(r.Context(), r.PathValue("ref"))
 	if err != nil {
 		return err
+	}
+	if n.GetId() == containers.Bridge && len(n.GetSubnets()) == 0 && r.FormValue("scope") != "swarm" {
+		n = s.withSubnet(r.Context(), n)
 	}
 	d, err := inspectNetwork(n)
 	if err != nil {

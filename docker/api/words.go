@@ -7,7 +7,6 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker/internal/containers"
-	"github.com/shoalnet/shoal/spec"
 )
 
 // This file gives errors the statuses and words by which Docker's clients tell them apart.
@@ -32,8 +31,8 @@ func reworded(err error, shoals, dockers string) error {
 }
 
 // shownName returns the name by which a container knows a network.
-func shownName(n *shoalv1.Network, c containers.Container) string {
-	if n.GetName() == spec.DefaultNetwork && c.Task != nil && c.GetService() == "" {
+func shownName(n *shoalv1.Network) string {
+	if isNodeBridge(n) {
 		return containers.Bridge
 	}
 	return n.GetName()
@@ -47,7 +46,7 @@ func notConnected(err error, n *shoalv1.Network, c containers.Container) error {
 	case !isStatus(err, http.StatusBadRequest) || c.Task == nil || slices.ContainsFunc(c.GetAttachments(), on):
 		return err
 	case c.Runs():
-		return status(http.StatusBadRequest, "container %s is not connected to network %s", c.GetId(), shownName(n, c))
+		return status(http.StatusBadRequest, "container %s is not connected to network %s", c.GetId(), shownName(n))
 	}
-	return status(http.StatusBadRequest, "container %s is not connected to the network %s", c.GetId(), shownName(n, c))
+	return status(http.StatusBadRequest, "container %s is not connected to the network %s", c.GetId(), shownName(n))
 }

@@ -81,7 +81,7 @@ func (r *runner) record(action string, attrs ...string) {
 func (m *Tasks) recordNetworks(t spec.Task, action string, as []spec.Attachment) {
 	for _, a := range as {
 		if n, ok := m.node.Network(a.Network); ok && !t.Spec.Owner.Foreign() {
-			if n.Name == spec.DefaultNetwork && t.Service == "" { // it stands in for Docker's own
+			if spec.IsNodeBridge(n.Name, n.Node) {
 				n.ID, n.Name, n.Driver = spec.DriverBridge, spec.DriverBridge, spec.DriverBridge
 			}
 			m.cfg.Journal.Record("network", action, n.ID, "container", t.ID, "name", n.Name, "type", n.Driver)

@@ -24,6 +24,7 @@ func Bring(
 	if err != nil {
 		return nil, err
 	}
+	keepToBridge(tasks, nets, node)
 	slices.SortStableFunc(tasks, func(a, b *shoalv1.Task) int { // one that shares a network comes after its owner
 		return cmp.Compare(a.GetCreatedMs(), b.GetCreatedMs())
 	})
@@ -42,6 +43,25 @@ func Bring(
 	}
 	return nil, fmt.Errorf("the cluster can't take over this node's own containers and networks: %w; rename or remove them "+
 		"with the docker command, or remove all of them with 'shoal leave --force'", err)
+}
+
+// keepToBridge makes the node's bridge that of its new ID. A container on that bridge leaves the default network, which
+// would become the cluster's.
+func keepToBridge(tasks []*shoalv1.Task, nets []*shoalv1.Network, node string) {
+	i := slices.IndexFunc(nets, isBridge)
+	if i < 0 {
+		return
+	}
+	bridge := nets[i]
+	bridge.Name = spec.NodeBridge(node)
+	for _, t := range tasks {
+		if !slices.ContainsFunc(t.GetAttachments(), func(a *shoalv1.Attachment) bool { return a.GetNetwork() == bridge.GetId() }) {
+			continue
+		}
+		t.Attachments = slices.DeleteFunc(t.Attachments, func(a *shoalv1.Attachment) bool {
+			return !slices.ContainsFunc(nets, func(n *shoalv1.Network) bool { return n.GetId() == a.GetNetwork() })
+		})
+	}
 }
 
 // adopt repeats a request without the fields that a leader below levels.BareSubnets or levels.Engines refuses.

@@ -69,10 +69,14 @@ func holdings(ctx context.Context, own rpc.ControlClient) ([]*shoalv1.Task, []*s
 	if err = cmp.Or(err, other); err != nil {
 		return nil, nil, errors.Join(errors.New("can't list this node's own containers"), err)
 	}
-	return slices.DeleteFunc(tasks.GetTasks(), func(t *shoalv1.Task) bool { return t.GetDesired() == spec.DesiredRemove }),
-		slices.DeleteFunc(nets.GetNetworks(), func(n *shoalv1.Network) bool {
-			return slices.Contains([]string{spec.DefaultNetwork, spec.HostNetwork, spec.NoneNetwork}, n.GetName())
-		}), nil
+	kept := slices.DeleteFunc(tasks.GetTasks(), func(t *shoalv1.Task) bool { return t.GetDesired() == spec.DesiredRemove })
+	return kept, slices.DeleteFunc(nets.GetNetworks(), func(n *shoalv1.Network) bool {
+		unused := isBridge(n) && len(kept) == 0
+		return unused || slices.Contains([]string{spec.DefaultNetwork, spec.HostNetwork, spec.NoneNetwork}, n.GetName())
+	}), nil
+}
+
+func isBridge(n *shoalv1.Network) bool { return spec.IsNodeBridge(n.GetName(), n.GetNode())
 }
 
 // Holdings names the containers and networks that a node on its own has; "" if it has none.
@@ -82,7 +86,7 @@ func Holdings(ctx context.Context, own rpc.ControlClient) (string, error) {
 	for _, t := range tasks {
 		names = append(names, "container "+t.GetName())
 	}
-	for _, n := range nets {
+	for _, n := range slices.DeleteFunc(nets, isBridge) {
 		names = append(names, "network "+n.GetName())
 	}
 	if len(names) == 0 {

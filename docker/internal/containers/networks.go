@@ -14,8 +14,7 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Bridge is the name under which the default network stands in for Docker's own, for containers that are
-// no service's.
+// Bridge is the name under which Docker's API shows a node's [spec.NodeBridge].
 const Bridge = "bridge"
 
 // NetworkSettings has the networks of a container, and once more its addresses on Bridge.
@@ -89,8 +88,8 @@ func (c Container) endpoint(
 	name := cmp.Or(n.GetName(), a.Network)
 	e := &network.EndpointSettings{NetworkID: ShownID(a.Network), Aliases: a.Aliases, Links: a.Links}
 	asked := cmp.Or(posted.Endpoints[name], posted.Endpoints[a.Network])
-	if name == spec.DefaultNetwork && t.Service == "" {
-		name, e.NetworkID, asked = Bridge, ShownID(Bridge), cmp.Or(asked, posted.Endpoints[Bridge])
+	if spec.IsNodeBridge(name, n.GetNode()) {
+		name, e.NetworkID, asked = Bridge, ShownID(Bridge), cmp.Or(posted.Endpoints[spec.DefaultNetwork], posted.Endpoints[Bridge])
 	}
 	if asked != nil && a.Joined == 0 {
 		e.IPAMConfig, e.DriverOpts, e.GwPriority = asked.IPAMConfig, asked.DriverOpts, asked.GwPriority

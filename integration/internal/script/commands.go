@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/integration/internal/world"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // This file has the verbs that run commands and read their output.
@@ -97,7 +98,9 @@ func (s *scenario) objects() string {
 	}
 	networks, _, _ := s.node.API.Networks(ctx)
 	for _, o := range networks {
-		lines = append(lines, fmt.Sprintln(o.Id, o.Name))
+		if !spec.IsNodeBridge(o.GetName(), o.GetNode()) { // Docker's clients see it from the start
+			lines = append(lines, fmt.Sprintln(o.Id, o.Name))
+		}
 	}
 	return sorted(lines)
 }

@@ -167,7 +167,8 @@ func (w *Watch) program(t *Task) program {
 			first = a.Addrs
 		}
 		// Nobody calls a job, or a single task on the network that it got without asking.
-		if svc == nil && n.Name != spec.DefaultNetwork || svc != nil && !svc.Spec.Job() {
+		unasked := n.Name == spec.DefaultNetwork || spec.IsNodeBridge(n.Name, n.Node)
+		if called := svc != nil && !svc.Spec.Job(); called || svc == nil && !unasked {
 			p.named = append(p.named, a.Addrs...)
 		}
 	}

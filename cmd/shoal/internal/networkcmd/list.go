@@ -77,7 +77,8 @@ func netLs(c *cli.Env) *cobra.Command {
 // scope is Docker's word for whether a network is on every node.
 func scope(n *shoalv1.Network) string { return docker.Scope(n.Driver) }
 
-// builtIn tells whether a network is one that every cluster has.
+// builtIn tells whether a network is one that every cluster has, or a node's own bridge.
 func builtIn(n *shoalv1.Network) bool {
-	return n.Name == spec.DefaultNetwork || n.Name == spec.HostNetwork || n.Name == spec.NoneNetwork
+	everywhere := n.Name == spec.DefaultNetwork || n.Name == spec.HostNetwork || n.Name == spec.NoneNetwork
+	return everywhere || spec.IsNodeBridge(n.GetName(), n.GetNode())
 }
