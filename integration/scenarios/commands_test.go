@@ -19,7 +19,6 @@ var leftOut = map[string]string{
 	"port-forward": "it connects from a task's network namespace",
 	"top":          "it lists a task's processes",
 	"trace":        "it follows a packet through the kernel's rules",
-	"upgrade keep": "it needs a service of a release",
 	"flows":        "it reads the kernel's connections",
 }
 
