@@ -51,8 +51,9 @@ func (f *File) harmOf(g reader.Gap) string {
 	section, key := g.Path[0], g.Path[2]
 	switch {
 	case ignored[key] != "", isOthers(key):
-	case section == "secrets" && key != "labels", isSecret(g.Variable):
+	case section == "secrets" && key != "labels", isSecret(g.Variable, labelOf(g)):
 		return noPassword
+	case key == "volumes" && f.prefixesVolume(g):
 	case section == "volumes" && key != "labels", section == "services" && key == "volumes":
 		return "the data would be in another place"
 	case section == "services" && slices.Contains(guardKeys, key):
@@ -69,6 +70,26 @@ func isOthers(key string) bool {
 }
 
 func isSecret(names ...string) bool { return slices.ContainsFunc(names, conceal.IsSecret) }
+
+// labelOf returns the name of the label that has a gap, or "".
+func labelOf(g reader.Gap) string {
+	switch n := len(g.Path); {
+	case g.Path[n-2] != "labels":
+		return ""
+	case g.Path[n-1] == "*":
+		return variableName(g.Text)
+	default:
+		return g.Path[n-1]
+	}
+}
+
+// prefixesVolume reports whether a mount names a volume of the files without its variable, as in ${DIR}data:/data. Such
+// a variable is an option.
+func (f *File) prefixesVolume(g reader.Gap) bool {
+	source, _, _ := strings.Cut(g.Text, ":")
+	_, defined := f.Project.Volumes[source]
+	return g.Leading && defined
+}
 
 // losesAddress reports whether a gap in a port is where its address belongs.
 func losesAddress(g reader.Gap) bool {

@@ -23,10 +23,10 @@ func (p *project) sandbox(name string, s map[string]any) error {
 	users, _ := s["userns_mode"].(string)
 	delete(s, "runtime")
 	delete(s, "userns_mode")
-	switch runtime {
-	case "", "runc", "io.containerd.runc.v2":
-	case "nvidia":
-		p.warnings = append(p.warnings, p.about(name, "runtime", "runtime nvidia is ignored: list the card's files under devices"))
+	switch {
+	case slices.Contains([]string{"", "runc", "io.containerd.runc.v2"}, runtime):
+	case runtime == "nvidia", strings.Contains(runtime, "wasm"): // the program fails without its card or its interpreter
+		p.warnings = append(p.warnings, p.about(name, "runtime", "runtime %s is ignored: containers run with runc", runtime))
 	default:
 		return errors.New(p.about(name, "runtime", "runtime %s is not supported, and the program would run without its sandbox: "+
 			"write 'runtime: runc' to accept that", runtime))

@@ -77,10 +77,11 @@ func TestLinesAreObeyed(t *testing.T) {
 			topLevel("", "networks: {default: {ipam: {config: [{subnet: 10.9.0.0/24, aux_addresses: {nas: 10.9.0.5}}]}}}"),
 			func(r result) any { return r.Networks[0].IPAM.Config[0].AuxAddress }, "map[nas:10.9.0.5]",
 		},
-		"no entrypoint":  {server(`entrypoint: ""`), func(r result) any { return fmt.Sprintf("%q", r.web.Task.Entrypoint) }, `[""]`},
-		"empty variable": {server(`environment: {SET: ""}`), env, "[SET=]"},
-		"variables":      {server(`environment: ["A=$SET-b", "B=${SET:?not-set}", "C=5$ ${NO:-${SET}}"]`), env, "[A=s-b B=s C=5$ s]"},
-		"unused default": {server(`environment: ["PASSWORD=${SET:-${NO}}", "TOKEN=${NO:-}"]`), env, "[PASSWORD=s TOKEN=]"},
+		"no entrypoint":      {server(`entrypoint: ""`), func(r result) any { return fmt.Sprintf("%q", r.web.Task.Entrypoint) }, `[""]`},
+		"empty variable":     {server(`environment: {SET: ""}`), env, "[SET=]"},
+		"variables":          {server(`environment: ["A=$SET-b", "B=${SET:?not-set}", "C=5$ ${NO:-${SET}}"]`), env, "[A=s-b B=s C=5$ s]"},
+		"unused default":     {server(`environment: ["PASSWORD=${SET:-${NO}}", "TOKEN=${NO:-}"]`), env, "[PASSWORD=s TOKEN=]"},
+		"optional directory": {topLevel(`volumes: ["${DIR}data:/d"]`, "volumes: {data: {}}"), mounts, "[volume:shop_data:/d]"},
 		"overridden gap": {
 			overridden(server(`environment: ["PASSWORD=${NO-x}"]`), web("environment: [PASSWORD=a]")), env, "[PASSWORD=a]",
 		},
@@ -116,7 +117,7 @@ func TestLinesAreObeyed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := fmt.Sprint(c.get(r)); got != c.want || r.warnings != "" {
+			if got := fmt.Sprint(c.get(r)); got != c.want || strings.TrimPrefix(r.warnings, "not set, so empty: DIR") != "" {
 				t.Errorf("%s with the warnings %q, want %s", got, r.warnings, c.want)
 			}
 		})
@@ -155,12 +156,13 @@ func TestLinesAreRefused(t *testing.T) {
 		"$PW is not set, so a password":      server(`command: "redis --requirepass ${PW}"`),
 		"$BASE_KEY is not set": with(server("extends: {file: a.yml, service: a}"), "a.yml",
 			`services: {a: {command: $BASE_KEY}, web: {command: $OTHER_KEY}}`),
-		".env:1: $cd is not set":    with(server("environment: [SECRET]"), ".env", "SECRET=ab$cd\n"),
-		"$PART is not set":          with(server(`environment: ["TOKEN=${A}"]`), ".env", "B=${PART}\nA=x$B\n"),
-		"in another place":          server(`volumes: ["${DATA}/db:/db"]`),
-		"$ENV is not set, so the d": topLevel("volumes: ['data:/d']", `volumes: {data: {name: "db_${ENV}"}}`),
-		"open on all addresses":     server(`ports: ["${ADDR}:80:80"]`),
-		"network_mode would mean":   server(`network_mode: $MODE`),
+		".env:1: $cd is not set":        with(server("environment: [SECRET]"), ".env", "SECRET=ab$cd\n"),
+		"$PART is not set":              with(server(`environment: ["TOKEN=${A}"]`), ".env", "B=${PART}\nA=x$B\n"),
+		"$x1 is not set, so a password": server(`labels: ["proxy.basicauth.users=ann:$x1"]`),
+		"in another place":              server(`volumes: ["${DATA}/db:/db"]`),
+		"$ENV is not set, so the d":     topLevel("volumes: ['data:/d']", `volumes: {data: {name: "db_${ENV}"}}`),
+		"open on all addresses":         server(`ports: ["${ADDR}:80:80"]`),
+		"network_mode would mean":       server(`network_mode: $MODE`),
 
 		`nofile is "${PASSWORD}"`: server(`ulimits: {nofile: "${PASSWORD}"}`),
 		"an invalid variable":     server(`environment: {A: "hunter2${"}`),

@@ -160,7 +160,7 @@ func TestReading(t *testing.T) {
 		"wrong .env": {files{"shop.yml": web(""), ".env": "not a variable!"}, serviceNames, "[shop_web]",
 			"the stack is read without this file"},
 		"name of the project":       {files{"shop.yml": web("command: $COMPOSE_PROJECT_NAME")}, command, `["mine"]`, ""},
-		"hash as a default":         {files{"shop.yml": web("command: '${A:-$2y$05}'")}, command, `["$2y$05"]`, ""},
+		"hash as a default":         {files{"shop.yml": web("command: '${A:-ann:$2y$05$oZc/3V}'")}, command, `["ann:$2y$05$oZc/3V"]`, ""},
 		"lone dollar":               {files{"shop.yml": web("command: '5$ ${A:-b}'")}, command, `["5$" "b"]`, ""},
 		"nested default":            {files{"shop.yml": web("command: '${A:-${B}}'"), ".env": "B=b"}, command, `["b"]`, ""},
 		"nested default of Compose": {files{"shop.yml": compose + web("command: '${A:-${B:-b}}'")}, command, `["b"]`, ""},

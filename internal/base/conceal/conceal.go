@@ -47,10 +47,10 @@ func byName(env []string) map[string]string {
 }
 
 var (
-	secretRE = regexp.MustCompile(`(?i)passw(or)?d|passphrase|secret|(api|app|access|master|private)key|` +
+	secretRE = regexp.MustCompile(`(?i)passw(or)?d|passphrase|secret|basicauth|(api|app|access|master|private)key|` +
 		`(^|[^a-z])((db|root|admin|user|require)?pass|pw|token|key|pin|salt|credentials?)($|[^a-z])|[^a-z](pwd|auth)$`)
 	// aboutSecretRE finds the names of settings that only concern a secret.
-	aboutSecretRE = regexp.MustCompile(`(?i)_(file|path|dir|name|id|url|enabled?|length|size|type|ttl|expiry|timeout|policy)$|` +
+	aboutSecretRE = regexp.MustCompile(`(?i)_(file|path|dir|name|id|url|uri|endpoint|enabled?|length|size|type|ttl|expiry|timeout|policy)$|` +
 		`(^|_)(allow|enable|disable|public|random)_`)
 )
 

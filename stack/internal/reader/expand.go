@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -201,6 +202,9 @@ func (e *expansion) scalar(n *yaml.Node, path []string) (v any, err error) {
 // projectVariable is the variable that Compose's loader sets itself.
 const projectVariable = "COMPOSE_PROJECT_NAME"
 
+// hashDefaultRE finds a variable whose default is the hash of a password. As in 'docker stack', its $ begin no variables.
+var hashDefaultRE = regexp.MustCompile(`\$\{\w+:?-[^${}]*\$(\d[a-z]?|y|apr1|argon2[id]*)(\$[^${}]+){2,}\}`)
+
 // substitute replaces the variables in the text of a node, by the rules of Compose and of shells.
 func (e *expansion) substitute(n *yaml.Node, path []string, text string) (out string, err error) {
 	var failed error
@@ -213,6 +217,10 @@ func (e *expansion) substitute(n *yaml.Node, path []string, text string) (out st
 		e.used[name] = value
 		return value, ok
 	}
+	written := text
+	if !e.compose {
+		text = hashDefaultRE.ReplaceAllStringFunc(text, func(v string) string { return "$" + strings.ReplaceAll(v[1:], "$", "$$") })
+	}
 	if err = e.budget.scan(text); err == nil {
 		out, err = composetemplate.SubstituteWithOptions(text, lookup, composetemplate.WithoutLogging)
 	}
@@ -224,7 +232,7 @@ func (e *expansion) substitute(n *yaml.Node, path []string, text string) (out st
 	}
 	e.noteGaps(e.at(n), path, text, out)
 	if _, isVariable := entryOf(path, out); isVariable && !e.compose {
-		if other, err := dockertemplate.Substitute(text, lookup); err == nil {
+		if other, err := dockertemplate.Substitute(written, lookup); err == nil {
 			e.noteOther(e.at(n), path, out, other)
 		}
 	}

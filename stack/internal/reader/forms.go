@@ -199,7 +199,12 @@ func (r *reader) hosts(name string, v any) (out []any, _ error) {
 		}
 	}
 	for _, entry := range all {
-		host, addr, _ := strings.Cut(entry, ":")
+		host, addr, paired := strings.Cut(entry, ":")
+		if !paired { // it names no address that could be missed
+			r.warn("%s: service %s: extra_hosts %q is ignored: write NAME:ADDRESS",
+				r.sources.Place("services", name, "extra_hosts", entry), name, entry)
+			continue
+		}
 		_, err := netip.ParseAddr(strings.Trim(addr, "[]"))
 		if host == "" || err != nil && addr != "host-gateway" {
 			return nil, fmt.Errorf("%s: service %s: extra_hosts %q has no name or no IP address: write NAME:ADDRESS",

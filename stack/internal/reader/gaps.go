@@ -14,6 +14,7 @@ import (
 type Gap struct {
 	Variable  string
 	Defaulted bool   // the file names a default for the variable, which the value got
+	Leading   bool   // the value begins with the variable
 	Place     string // FILE:LINE
 	// Path leads to the value, and a * in it is an item of a list. It is nil for a service's variable.
 	Path []string
@@ -95,6 +96,7 @@ func entryOf(path []string, value string) (entry string, ok bool) {
 func (e *expansion) noteGaps(place string, path []string, text, value string) {
 	for _, g := range e.vars.gapsIn(text) {
 		g.Place, g.Path, g.Text = place, slices.Clone(path), value
+		g.Leading = strings.HasPrefix(text, "${"+g.Variable+"}")
 		if entry, ok := entryOf(path, value); ok {
 			g.Path, g.Text = nil, entry
 		}
