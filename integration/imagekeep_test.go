@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -74,33 +73,5 @@ func testNeededImagesStay(t *testing.T, s site) {
 		s.ok(n.Name, "shoal image prune")
 		has(n.Name, 0)
 	}
-	coveredVolume(t, s)
-}
-
-// coveredVolume checks the warnings about a volume that is mounted above the image's VOLUME.
-func coveredVolume(t *testing.T, s site) {
-	config := map[string]any{
-		"Cmd": []string{"/bin/busybox", "sleep", "999"}, "StopSignal": "SIGKILL", "Volumes": map[string]any{"/db/data": struct{}{}},
-	}
-	s.ok("node1", "shoal image load --node node2 -i %s", pack(t, "amd64", needContainers(t), "localhost:5000/db:1", config))
-	const warning = "has VOLUME /db/data"
-	file := s.tempFile("db.yml", `
-services:
-  db: {image: "localhost:5000/db:1", volumes: ["pg:/db"], deploy: {placement: {constraints: [node.hostname == node2]}}}
-volumes: {pg: {}}
-`)
-	for _, line := range []string{
-		"shoal svc create --name db --update-monitor 0s --constraint node.hostname==node2 --mount source=pg,target=/db localhost:5000/db:1",
-		"shoal svc update --force db",
-		fmt.Sprintf("shoal stack deploy -q -c %s shop", file),
-	} {
-		if r := s.on("node1", words(line)...); r.code != 0 || strings.Count(r.err, warning) != 1 {
-			t.Errorf("%s: exit status %d, and not one warning:\n%s", line, r.code, r.err)
-		}
-	}
-	s.doctorNames("node1", "service db mounts volume pg at /db, but its image localhost:5000/db:1 "+warning)
-	r := s.on("node1", words("shoal svc update --mount-add source=data,target=/db/data db")...)
-	if r.code != 0 || strings.Contains(r.err, warning) {
-		t.Errorf("with a volume at the image's path: exit status %d:\n%s", r.code, r.err)
-	}
+	imageVolumes(t, s)
 }

@@ -129,7 +129,7 @@ func testReplicaStaysWithItsVolume(t *testing.T, s site) {
 		t.Fatal(err)
 	}
 	for _, line := range []string{"shoal svc ps db", "shoal doctor"} {
-		s.says(line, "volume data is on node3, which is down", "shoal svc update --on-missing-volume empty db")
+		s.says(line, "volume data is on node3, which is down", "shoal volume rm --give-up --node node3 data")
 	}
 	s.says("shoal svc update --on-missing-volume empty db", "started on a new copy of volume data: the newer data is on node3")
 	on("node1", 1)
@@ -182,10 +182,9 @@ func TestVolumesOfAnEarlierVersion(t *testing.T) {
 	s.install(filepath.Join(bin, "shoal"))
 	s.restart("node2")
 	s.restart("node1")
-	s.says("shoal doctor", "service db was created by an earlier version", "shoal svc update --on-missing-volume wait db")
-	s.ok("node1", "shoal svc update --on-missing-volume wait db")
-	s.says("shoal doctor", "service db keeps the rules", "shoal upgrade adopt db")
-	s.ok("node1", "shoal upgrade adopt db")
+	s.eventually(slow(time.Minute), func() error {
+		return contains(s.ok("node1", "shoal upgrade check"), "Nothing changes")
+	})
 	s.says("shoal doctor", "every replica has its data")
 	if now := s.runsOnce("db"); now.ID != first.ID {
 		t.Errorf("the replica was replaced by %s", now.Name)
