@@ -54,6 +54,22 @@ func TestReplicaReturnsToItsDirectory(t *testing.T) {
 	}
 }
 
+func TestHostTaskReturnsToItsNode(t *testing.T) {
+	for _, how := range []string{"crash", "stop", "update", "force", "rollback"} {
+		t.Run(how, func(t *testing.T) {
+			d := newDisks(t, 3)
+			id := d.database("db", 1, func(sp *spec.ServiceSpec) {
+				sp.Task.Image, sp.Task.Mounts, sp.Task.Command = "", nil, []string{"postgres"}
+			})
+			_, home := d.only(id)
+			d.crowd(home)
+			replacements[how](d, id)
+			d.rest()
+			d.wantOn(id, home)
+		})
+	}
+}
+
 func TestKindOfADirectoryDecides(t *testing.T) {
 	for kind, want := range map[string]string{spec.StorageLocal: spec.WaitsForData, spec.StorageShared: "may still write", spec.StorageNone: ""} {
 		d := newDisks(t, 2)

@@ -164,7 +164,7 @@ func (p *planner) pickFor(sv *servicePlan, slot int) (int, spec.Cause) {
 	defer sv.preferTarget(slot, p.nodes)()
 	sv.replaces = runningIn(v, slot)
 	defer func() { sv.replaces = nil }()
-	if sv.home = sv.mode.home(p, slot); !v.hasMounts() {
+	if sv.home = sv.mode.home(p, slot); !v.hasMounts() && !v.aloneOnHost() {
 		return p.pick(sv)
 	}
 	if why := p.awaitsFirst(v, slot); why.Code != "" {
@@ -267,7 +267,7 @@ func (p *planner) preferred(sv *servicePlan, slot int, all []data) (out [][]stri
 	}
 	// The ledger has nothing while older managers are in the cluster, and no source that changes with the node.
 	untracked := !p.s.volumes.tracked() && slices.ContainsFunc(uses, func(u spec.VolumeUse) bool { return u.Writes })
-	if last != nil && (untracked || v.OwnsFiles()) {
+	if last != nil && (untracked || v.OwnsFiles() || v.aloneOnHost()) {
 		add(last.started != 0, last.Node)
 	}
 	return out

@@ -61,14 +61,18 @@ func listVolumes(r *http.Request, c *client.Client, needs bool) (*shoalv1.Volume
 	return resp, nil
 }
 
-// checkVolumes warns of a container's volumes that a service has on another node.
+// checkVolumes refuses, or warns of, a container's volumes that a service has on another node.
 func checkVolumes(ctx context.Context, c *client.Client, req *shoalv1.CreateTaskRequest) ([]string, error) {
 	names := volumehome.Named(api.ToContainer(req.GetSpec().GetContainer()))
 	places, err := volumehome.Find(ctx, c.Node, names...)
 	if err != nil {
 		return nil, err
 	}
-	return places.Mismatches(names, places.Self), nil
+	warnings, err := places.Check(names, places.Self)
+	if err != nil {
+		return nil, status(http.StatusConflict, "%s", err)
+	}
+	return warnings, nil
 }
 
 func (s *Server) volumeList(w http.ResponseWriter, r *http.Request) error {

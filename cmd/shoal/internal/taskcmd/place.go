@@ -12,8 +12,8 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// followVolumes sends a task without a node to the one where services have its volumes. It warns if the task gets
-// another copy of such a volume.
+// followVolumes sends a task without a node to the one where services have its volumes. It refuses a task that would
+// create an empty copy of such a volume.
 func followVolumes(ctx context.Context, c *cli.Env, req *shoalv1.CreateTaskRequest) error {
 	container := api.ToContainer(req.GetSpec().GetContainer())
 	names := volumehome.Named(container)
@@ -42,10 +42,11 @@ func followVolumes(ctx context.Context, c *cli.Env, req *shoalv1.CreateTaskReque
 		fmt.Fprintf(c.Err, "note: %s, so the task runs there\n", where)
 		req.Node, node = home.GetNode(), home.GetNodeName()
 	}
-	for _, text := range places.Mismatches(names, node) {
+	warnings, err := places.Check(names, node)
+	for _, text := range warnings {
 		fmt.Fprintf(c.Err, "warning: %s\n", text)
 	}
-	return nil
+	return err
 }
 
 // homeOf returns a copy on the other node that has the volumes, or nil if the task stays on this one.

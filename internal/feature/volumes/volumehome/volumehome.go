@@ -8,6 +8,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -128,12 +129,19 @@ func Named(c spec.Container) (names []string) {
 	return names
 }
 
-// Mismatches is Mismatch for the volumes of a container.
-func (p Places) Mismatches(names []string, node string) (warnings []string) {
+// Check is for a container on a node. It refuses one that would create an empty volume with the name of one that is in
+// use elsewhere, and warns if the node has such a volume already.
+func (p Places) Check(names []string, node string) (warnings []string, _ error) {
 	for _, name := range names {
-		if text := p.Mismatch(name, node); text != "" {
-			warnings = append(warnings, text)
+		text := p.Mismatch(name, node)
+		if text == "" {
+			continue
 		}
+		if len(p.where(name, func(c *shoalv1.VolumeCopy) bool { return c.GetNodeName() == node })) == 0 {
+			return nil, fmt.Errorf("%s, so the container would get an empty one on %s: run it where the volume is, or ask for an "+
+				"empty one with %s", Describe(p.InUse(name)), node, advice.CreateOwnCopy.For(node, name))
+		}
+		warnings = append(warnings, text)
 	}
-	return warnings
+	return warnings, nil
 }
