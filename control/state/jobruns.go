@@ -12,8 +12,8 @@ import (
 // starts a run nor stops one. Between two runs the planner creates no task. The leader alone reads the schedule, and
 // proposes each step with the time that it has seen as passed, so that no time gets two runs.
 
-// keptRuns is how many runs a job remembers.
-const keptRuns = 10
+// KeptRuns is how many runs a job remembers.
+const KeptRuns = 10
 
 // StepJob notes the end of a job's run, if that is over. It then lets a time of the schedule pass.
 type StepJob struct {
@@ -103,10 +103,10 @@ func (j jobRuns) begin(v *service, scheduled, now int64) {
 		}
 		runs := *v.Runs
 		run := spec.Run{Revision: j.env.Index(), For: scheduled, Started: now, Result: spec.RunRunning}
-		runs.Last = append([]spec.Run{run}, runs.Last[:min(len(runs.Last), keptRuns-1)]...)
+		runs.Last = append([]spec.Run{run}, runs.Last[:min(len(runs.Last), KeptRuns-1)]...)
 		v.Runs = &runs
 	}
-	v.rev = j.env.Index()
+	v.rev, v.Restored = j.env.Index(), false
 	j.env.stirService(v)
 	j.env.event("service", "update", v.ID, v.Spec.Name, "run", spec.RunRunning)
 }

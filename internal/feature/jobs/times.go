@@ -115,6 +115,9 @@ func loadZone(name string) (*time.Location, error) {
 	return zone, nil
 }
 
+// Fixed reports whether the schedule names times of the day. Any other just follows the clock.
+func (t Times) Fixed() bool { return t.fixed }
+
 // Zone returns the time zone of the schedule.
 func (t Times) Zone() *time.Location { return t.zone }
 

@@ -15,16 +15,17 @@ const (
 	// bootTime is how long a new leader holds back the runs that were missed in an outage. The services that these need
 	// are probably starting, too. A change of the leader takes less than electionTime.
 	bootTime, electionTime = 30 * time.Second, 10 * time.Second
-	// longestWait is the largest step back of the clock that a job waits out. After a larger one the clock was wrong,
-	// and the job could wait for years.
-	longestWait = 24 * time.Hour
+	// After a step back of the clock, a job waits for the former time for clockSkew at most. If it could otherwise repeat
+	// a time of the day, it waits for longestWait at most.
+	clockSkew, longestWait = time.Minute, 24 * time.Hour
 )
 
-// step returns what a job needs now, and false if it needs nothing. led is how long this manager has been the leader.
+// step returns what a job needs now, and false if it needs nothing. led is how long this manager has been the leader
+// without a step of its clock.
 func step(j *state.ScheduledJob, times jobs.Times, now time.Time, led time.Duration) (state.StepJob, bool) {
 	c := state.StepJob{Service: j.ID, Version: j.Version, Was: j.Runs.Passed, Passed: j.Runs.Passed, Now: now.UnixMilli()}
 	passed := time.UnixMilli(c.Passed)
-	if passed.After(now.Add(longestWait)) {
+	if passed.Sub(now) > waitAfterStep(j, times, now) {
 		c.Passed = c.Now
 		return c, true
 	}
@@ -43,6 +44,16 @@ func step(j *state.ScheduledJob, times jobs.Times, now time.Time, led time.Durat
 	}
 	c.Passed = at.UnixMilli()
 	return c, true
+}
+
+// waitAfterStep returns the largest step back of the clock that a job waits out.
+func waitAfterStep(j *state.ScheduledJob, times jobs.Times, now time.Time) time.Duration {
+	last := j.Runs.Last
+	forgets := len(last) == state.KeptRuns && last[len(last)-1].Started > now.UnixMilli()
+	if times.Fixed() && forgets {
+		return longestWait
+	}
+	return clockSkew
 }
 
 // Check returns an error if a spec has a schedule or a time zone that can't be read.

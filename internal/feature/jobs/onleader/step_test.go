@@ -70,6 +70,34 @@ func TestSteps(t *testing.T) {
 	}
 }
 
+// TestAClockThatWasAhead has a leader's clock show two hours too many for a moment. runs is how many runs the next
+// ten minutes have.
+func TestAClockThatWasAhead(t *testing.T) {
+	for schedule, runs := range map[string]int{"@every 1m": 10, "*/5 * * * *": 2, "5 12,13 * * *": 1, "5 12 * * *": 0} {
+		times, err := jobs.Parse(schedule, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		noon := instant(t, "01T12:00")
+		j := state.ScheduledJob{}
+		j.Spec, j.Runs = spec.ServiceSpec{Replicas: 1, Schedule: schedule}, &spec.Runs{Passed: noon.UnixMilli()}
+		look := func(now time.Time) {
+			s, _ := step(&j, times, now, time.Hour)
+			j.Runs.Passed = s.Passed
+			if s.Start {
+				j.Runs.Last = slices.Insert(j.Runs.Last, 0, spec.Run{For: s.Passed, Started: s.Now})
+			}
+		}
+		look(noon.Add(2 * time.Hour))
+		for second := range 601 {
+			look(noon.Add(time.Duration(second) * time.Second))
+		}
+		if got := len(j.Runs.Last) - 1; got != runs {
+			t.Errorf("%s: %d runs, want %d", schedule, got, runs)
+		}
+	}
+}
+
 func TestOutlook(t *testing.T) {
 	began, next := instant(t, "02T03:00").UnixMilli(), instant(t, "03T03:00").UnixMilli()
 	v := spec.Service{Spec: spec.ServiceSpec{Replicas: 1, Schedule: "0 4 * * *", ScheduleTimezone: "Europe/Berlin"},

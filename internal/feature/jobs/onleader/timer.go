@@ -20,13 +20,19 @@ func New(h *leader.Host) Timer { return Timer{h} }
 // schedule is a schedule's text with its time zone.
 type schedule struct{ text, zone string }
 
-// Lead implements leader.Runner. It reads the time of day in each second, so a step of the clock delays no run.
+// Lead implements leader.Runner. It reads the time of day in each second, and so notices a step of the clock.
 func (t Timer) Lead(ctx context.Context) {
 	var all []state.ScheduledJob
 	var index uint64
 	began := time.Now()
+	looked := began
 	var parsed map[schedule]jobs.Times
 	for sleep.Beat(ctx, time.Second) {
+		now := time.Now()
+		if now.Round(0).Sub(looked)-now.Sub(looked) > electionTime {
+			began = now // the clock has jumped ahead, and may return
+		}
+		looked = now
 		stale := false
 		t.h.Read(func(st *state.State) {
 			stale = st.Index() != index
