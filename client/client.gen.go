@@ -180,12 +180,6 @@ func LastFailure(u *shoalv1.UpdateStatus) string {
 	return plain.LastFailure(u)
 }
 
-// LeavesFiles reports whether a replica on a drained node writes to a directory or volume of the node about which
-// the managers' answer for that drain says nothing.
-func LeavesFiles(t *shoalv1.Task, drain *shoalv1.ListVolumesResponse) bool {
-	return plain.LeavesFiles(t, drain)
-}
-
 // Lost reports whether a task's node went down, and hasn't said since how the task is. Its program may still run.
 func Lost(t *shoalv1.Task) bool {
 	return plain.Lost(t)
@@ -486,11 +480,18 @@ func (c *Client) AwaitDisconnected(ctx context.Context, network string, of *shoa
 	return c.plain().AwaitDisconnected(ctx, network, of)
 }
 
-// AwaitDrain waits until the drain of a node, by its ID, has moved the volumes of its replicas. before is the answer
-// of Volumes for the node from before the drain. It calls show with each move whenever it has looked, and fails if a
-// replica has to stay.
+// AwaitDrain is [Client.AwaitEmpty], and shows only the moves.
 func (c *Client) AwaitDrain(ctx context.Context, node string, before *shoalv1.ListVolumesResponse, show func(*shoalv1.VolumeMove)) error {
 	return c.plain().AwaitDrain(ctx, node, before, show)
+}
+
+// AwaitEmpty waits until a drained node, by its ID, has no tasks, and the replicas that have left it run elsewhere.
+// before is the answer of Volumes for the node from before the drain, or nil. AwaitEmpty calls showMove with each move
+// whenever it has looked, and showLine with each line of progress that is new. It fails if a task has to stay.
+func (c *Client) AwaitEmpty(ctx context.Context, node string, before *shoalv1.ListVolumesResponse,
+	showMove func(*shoalv1.VolumeMove), showLine func(string),
+) error {
+	return c.plain().AwaitEmpty(ctx, node, before, showMove, showLine)
 }
 
 // AwaitMove waits until a move has ended, and calls show whenever it has looked. It fails unless the volumes are on
@@ -509,8 +510,7 @@ func (c *Client) AwaitRoutes(ctx context.Context, req *shoalv1.ListRoutesRequest
 	return c.plain().AwaitRoutes(ctx, req, most)
 }
 
-// AwaitTurns waits until the drain of a node, by its ID, has begun to replace each replica that has to take its turn.
-// It calls show with each line of progress that is new, and fails if a replica has to stay.
+// AwaitTurns is [Client.AwaitEmpty], and shows only the lines of progress.
 func (c *Client) AwaitTurns(ctx context.Context, node string, show func(line string)) error {
 	return c.plain().AwaitTurns(ctx, node, show)
 }
@@ -854,7 +854,7 @@ type CutError = plain.CutError
 //	func (e *Edit) RemoveLinks(links []string)
 //
 //	// RemovePorts ends the publishing of ports: by target port, as Docker has it, by both
-//	// numbers, or by the published one where no target has the number.
+//	// numbers, or by the published one where no target has the number. A mode or an address must match too.
 //	func (e *Edit) RemovePorts(rm []string) (err error)
 //
 //	// Request is the change, to be refused if the service was changed by another meanwhile.

@@ -136,7 +136,7 @@ func TestDataOnVolumes(t *testing.T) {
 		}
 		each(fmt.Sprintf("shoal svc update -q --env-add V=%d %%s", i))
 		node := s.running("db")[0].NodeName
-		s.ok("node1", "shoal node update --availability drain %s", node)
+		s.drainBesideClients(node)
 		s.eventually(60*time.Second, func() error {
 			if ts := s.running("db"); len(ts) != 1 || ts[0].NodeName == node {
 				return fmt.Errorf("db does not leave %s: %+v", node, ts)

@@ -41,7 +41,7 @@ func (m members) during(line string, args ...any) result {
 
 func (m members) succeeds(line string, args ...any) {
 	m.Helper()
-	if r := m.during(line, args...); r.code != 0 {
+	if r := m.during(line, args...); r.code != 0 && !onlyContainersStay(r) {
 		m.Fatalf("%s: exit status %d: %s", line, r.code, r.err)
 	}
 	m.writes("q")

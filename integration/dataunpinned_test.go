@@ -147,7 +147,10 @@ func TestDataUnpinned(t *testing.T) {
 		{"a crash", run("shoal kill -s KILL SERVICE.1")},
 		{"an update and a rollback", run("shoal svc update --force SERVICE", "shoal svc rollback SERVICE")},
 		{"a stop", run("shoal svc scale SERVICE=0", "shoal svc scale SERVICE=1", "shoal svc rebalance SERVICE")},
-		{"a drain", run("shoal node update --availability drain NODE", "shoal node update --availability active NODE")},
+		{"a drain", func(_, node string) {
+			d.drainBesideClients(node)
+			d.ok("node1", "shoal node update --availability active %s", node)
+		}},
 		{"a move", run("shoal volume move VOLUME OTHER")},
 		{"its node's death", func(service, node string) {
 			d.must(d.Kill(t.Context(), node))

@@ -236,7 +236,7 @@ func (s office) moves() {
 	first := s.only("dns")
 	addrs := first.Attachments[0].Addrs
 	s.answers(first, s.outsideNetns(), time.Second, addrs...)
-	s.ok("node1", "shoal node update --availability drain %s", first.NodeName)
+	s.drainBesideClients(first.NodeName)
 	second := s.only("dns", first.NodeName)
 	s.answers(second, s.outsideNetns(), time.Second, addrs...)
 	s.answers(second, s.node(first.NodeName), time.Second, addrs...)

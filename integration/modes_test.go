@@ -16,7 +16,7 @@ func TestModes(t *testing.T) {
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal svc create --name web --mode global --network app --update-monitor 1s --env 'ME={{.Task.Slot}}' -- %s/whoami", bin)
-	s.ok("node1", "shoal run -d --name c --network app -- sleep 10000")
+	s.ok("node1", "shoal run -d --name c --node node3 --network app -- sleep 10000")
 	shown := func(want string) {
 		t.Helper()
 		s.eventually(slow(20*time.Second), func() error {

@@ -181,7 +181,7 @@ func TestDrainUnderLoadLosesNothing(t *testing.T) {
 	s := shared(t)
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app")
-	s.ok("node1", "shoal run -d --name c1 --network app -- sleep 10000")
+	s.ok("node1", "shoal run -d --name c1 --node node1 --network app -- sleep 10000")
 	t.Cleanup(func() { s.ok("node1", "shoal node update --availability active node2") })
 	l := s.under("c1", 6, func() {
 		s.ok("node1", "shoal node update --availability drain node2")

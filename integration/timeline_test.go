@@ -32,6 +32,19 @@ func (s *timeline) drain(node, service string) {
 	s.awaitNoReplicaOn(node, service)
 }
 
+// drainBesideClients drains a node on which the test's own containers may run.
+func (s site) drainBesideClients(node string) {
+	s.Helper()
+	if r := s.on("node1", "shoal", "node", "update", "-q", "--availability", "drain", node); r.code != 0 && !onlyContainersStay(r) {
+		s.Fatalf("the drain of %s: exit status %d: %s", node, r.code, r.err)
+	}
+}
+
+// onlyContainersStay reports whether a drain has failed only because of containers of no service. It names these last.
+func onlyContainersStay(r result) bool {
+	return strings.Contains(r.err, "switch it off yet:\nno drain moves what belongs to no service")
+}
+
 // lostNothing checks the output of a load: it made at least so many requests, and none failed.
 func (s *timeline) lostNothing(name, output string, atLeast int) {
 	s.Helper()

@@ -30,7 +30,7 @@ func TestChange(t *testing.T) {
 	b.want(200, "", "POST", "/api/apply", `{"action":"scale","id":"web","replicas":5,"version":7}`)
 	b.want(200, "", "POST", "/api/apply", `{"action":"restart","id":"web","version":7}`)
 	var p plan
-	if err := json.Unmarshal([]byte(b.want(200, "No other node can take these replicas: web.1", "POST", "/api/plan", `{"action":"drain","id":"n1"}`)), &p); err != nil || !strings.Contains(p.Command, "drain node1") {
+	if err := json.Unmarshal([]byte(b.want(200, "no other node can take them: web.1", "POST", "/api/plan", `{"action":"drain","id":"n1"}`)), &p); err != nil || !strings.Contains(p.Command, "drain node1") {
 		t.Errorf("plan %+v: %v", p, err)
 	}
 	b.want(200, "", "POST", "/api/apply", `{"action":"drain","id":"n1"}`)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/problems"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/spec"
@@ -53,31 +52,30 @@ func (s *Server) planNode(ctx context.Context, id, to string) (*plan, error) {
 		return nil, err
 	}
 	p.Title, p.Lines = "Drain "+n.Name, []string{"The node gets no new tasks."}
-	p.drain(p.drainVolumes(tasks, volumes), services, slices.Delete(nodes, i, i+1), volumes)
+	p.drain(p.drainVolumes(tasks, volumes), services, slices.Delete(nodes, i, i+1))
 	return p, nil
 }
 
 // drain describes what becomes of a node's tasks.
-func (p *plan) drain(tasks []*shoalv1.Task, services []*shoalv1.Service, others []*shoalv1.NodeInfo, volumes *shoalv1.ListVolumesResponse) {
+func (p *plan) drain(tasks []*shoalv1.Task, services []*shoalv1.Service, others []*shoalv1.NodeInfo) {
 	specs := map[string]*shoalv1.ServiceSpec{}
 	for _, s := range services {
 		specs[s.Id] = s.Spec
 	}
-	var move, stay, stop, homeless, data []string
+	var move, stay, stop, homeless, jobs []string
 	for _, t := range tasks {
 		switch s := specs[t.Service]; {
 		case !problems.Wanted(t):
 		case s == nil:
 			stay = append(stay, t.Name)
+		case spec.ServiceSpec{Mode: s.GetMode()}.Job():
+			jobs = append(jobs, s.GetName())
 		case spec.ServiceSpec{Mode: s.Mode}.Global():
 			stop = append(stop, s.Name)
 		case !slices.ContainsFunc(others, func(n *shoalv1.NodeInfo) bool { return takes(n, s) }):
 			homeless = append(homeless, problems.ShortName(t))
 		default:
 			move = append(move, problems.ShortName(t))
-			if client.LeavesFiles(t, volumes) {
-				data = append(data, problems.ShortName(t))
-			}
 		}
 	}
 	list := func(to *[]string, text string, names []string) {
@@ -86,10 +84,11 @@ func (p *plan) drain(tasks []*shoalv1.Task, services []*shoalv1.Service, others 
 		}
 	}
 	list(&p.Lines, prose.Many(len(move), "replica moves", "replicas move")+" to other nodes, if these have room", move)
-	list(&p.Lines, "Global services stop there", stop)
-	list(&p.Lines, "Tasks without a service stay", stay)
-	list(&p.Warnings, "No other node can take these replicas", homeless)
-	list(&p.Warnings, "These replicas write to a volume or directory of the node, which doesn't move with them", data)
+	list(&p.Lines, "Jobs run to their end", jobs)
+	list(&p.Lines, "Global services stop there last", stop)
+	list(&p.Warnings, "Tasks without a service keep running there", stay)
+	list(&p.Warnings, "These replicas keep running there, because no other node can take them", homeless)
+	p.Lines = append(p.Lines, "Switch the machine off when it has no tasks. The command below waits for that.")
 }
 
 // takes reports whether a node accepts tasks, and meets a service's constraints.

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -17,7 +16,7 @@ func (p *plan) drainVolumes(tasks []*shoalv1.Task, drain *shoalv1.ListVolumesRes
 		} else {
 			p.Warnings = append(p.Warnings, prose.Sentence(r.Message))
 		}
-		tasks = slices.DeleteFunc(tasks, func(t *shoalv1.Task) bool { return t.Id == r.Task && !client.LeavesFiles(t, drain) })
+		tasks = slices.DeleteFunc(tasks, func(t *shoalv1.Task) bool { return t.Id == r.Task })
 	}
 	return tasks
 }

@@ -185,22 +185,25 @@ func (p *planner) turnFor(sv *servicePlan, sp *slotPlan) Wait {
 			return w
 		}
 	}
+	if w := p.pausedWait(sv.v, t); w.Text != "" && p.serves(t) {
+		return w
+	}
 	if limit, _ := p.budget(sv.v); limit == 0 || !p.serves(t) {
 		return Wait{}
 	}
 	if m := p.s.volumes.evictedBy(t); m != nil {
 		return p.moveWaitOf(sv.v, m)
 	}
-	if !p.stays(sv, t) && p.placeless(sv, nil) {
+	if !p.stays(sv, t) && p.placeless(sv) {
 		return Wait{}
 	}
 	return p.waitFor(sv.v, p.down(sv), 1)
 }
 
-// placeless reports whether no active node, except but, meets a service's rules. Its replicas then stop together.
-func (p *planner) placeless(sv *servicePlan, but *node) bool {
-	for i, n := range p.nodes {
-		if n != but && p.couldTake(sv, i) {
+// placeless reports whether no active node meets a service's rules. Its replicas then stop together.
+func (p *planner) placeless(sv *servicePlan) bool {
+	for i := range p.nodes {
+		if p.couldTake(sv, i) {
 			return false
 		}
 	}
@@ -211,6 +214,9 @@ func (p *planner) placeless(sv *servicePlan, but *node) bool {
 func (p *planner) stopEarly(sv *servicePlan, sp *slotPlan) {
 	if limit, _ := p.budget(sv.v); limit > 0 && p.serves(sp.stale) && !p.s.volumes.evicted(sp.stale) {
 		sv.down = append(p.down(sv), outage{slot: sp.slot, what: "is starting"})
+	}
+	if p.s.drained(sp.stale) {
+		p.book(sv, sp.slot)
 	}
 	p.stop(sp.stale, "")
 }
@@ -223,7 +229,7 @@ func (p *planner) moveWait(m *spec.VolumeMove) (out Wait) {
 	seen := map[string]bool{}
 	for _, t := range p.s.volumes.holders(m.From, m.Volumes...) {
 		v := p.s.services[t.Service]
-		if v == nil || seen[v.ID] || v.Spec.Global() {
+		if v == nil || seen[v.ID] || v.Spec.Mode == spec.ModeGlobal {
 			continue
 		}
 		seen[v.ID] = true
@@ -236,6 +242,9 @@ func (p *planner) moveWait(m *spec.VolumeMove) (out Wait) {
 
 // moveWaitOf is moveWait for the replicas of one service.
 func (p *planner) moveWaitOf(v *service, m *spec.VolumeMove) Wait {
+	if v.Spec.Job() {
+		return p.jobWait(v, m)
+	}
 	moves, healthy := map[int]bool{}, 0
 	for _, t := range v.tasks {
 		if t.Node == m.From && t.holds() && t.mounts(m.Volumes...) {

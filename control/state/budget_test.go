@@ -145,11 +145,11 @@ func TestDrainStopsReplicasInTurn(t *testing.T) {
 		d := newDisks(t, 3)
 		id := d.database("web", 9, stateless, updatePolicy(spec.UpdateConfig{Parallelism: parallelism, Order: spec.StopFirst}))
 		n := d.nodeOf(id, 1)
-		if got := d.s.Data().Queued(n.id); parallelism > 0 && (len(got) != 1 || got[0].Replicas != 3) {
+		d.avail(n, spec.AvailabilityDrain)
+		if got := d.s.Data().Queued(n.id, d.now); len(got) != 1 || got[0].Replicas != 3 {
 			t.Fatalf("queued: %+v", got)
 		}
-		d.avail(n, spec.AvailabilityDrain)
-		if d.wantLeast(id, want); len(d.live(id)) != 9 || d.s.Data().Queued(n.id) != nil {
+		if d.wantLeast(id, want); len(d.live(id)) != 9 || d.s.Data().Queued(n.id, d.now) != nil {
 			t.Fatalf("the drain has not ended:\n%s", d.dump())
 		}
 	}
@@ -161,13 +161,10 @@ func TestDrainWithoutRoomKeepsReplicas(t *testing.T) {
 	first, second, third := d.nodeOf(id, 1), d.nodeOf(id, 2), d.nodeOf(id, 3)
 	d.avail(first, spec.AvailabilityDrain)
 	d.avail(second, spec.AvailabilityDrain)
-	d.wantLeast(id, 2)
-	if got := d.s.Data().Queued(second.id); len(got) != 1 || !got[0].Wait.Stalled {
-		t.Fatalf("queued: %+v", got)
-	}
-	// Without any active node, the user wants all replicas to stop.
+	d.wantLeast(id, 3)
+	d.wantQueued(second, true, "keeps running")
 	d.avail(third, spec.AvailabilityDrain)
-	d.wantLeast(id, 0)
+	d.wantLeast(id, 3)
 }
 
 // TestPlannedStepsKeepTheBudget mixes updates, drains, moves and rebalances with failures. No plan stops a healthy
@@ -231,7 +228,7 @@ func TestPlannedStepsKeepTheBudget(t *testing.T) {
 				t.Fatalf("update: %+v\n%s%+v", v.Update, d.dump(), d.s.Moves())
 			}
 			for _, task := range d.live(id) {
-				if !keeps(d.s.nodes[task.Node]) {
+				if !keeps(d.s.nodes[task.Node]) && !v.Update.Paused() {
 					t.Fatalf("%s is still on a drained node:\n%s%+v", task.Name, d.dump(), d.s.Moves())
 				}
 			}

@@ -42,11 +42,10 @@
 //     task ended is no failure of the service: it neither counts as a restart nor
 //     against the node.
 //   - a task of an older template, on a node being drained, or on one that no
-//     longer meets the constraints, is replaced in the order of order.go. Of older templates as many slots at a
-//     time as the service's policy allows, in its order; failures end that
-//     (updater.go).
-//     Where starting first is impossible (no other node fits, or no address
-//     is free) the old one is stopped first.
+//     longer meets the constraints, is replaced in the order of order.go. Of older
+//     templates as many slots at a time as the service's policy allows; failures
+//     end that (updater.go). Where the new task needs what the old one has (a port,
+//     an address, room), the old one is stopped first. drain.go has the rules of drains.
 //
 // Which slots there are is the mode's (mode.go): as many as replicas, or one for each
 // node, numbered as the node is. A job's (job.go) are run to their end, once for each

@@ -147,8 +147,9 @@ func (p *planner) imageWait(sv *servicePlan, sp *slotPlan) spec.Cause {
 	t := sp.best
 	f := p.s.fetches[t.ID]
 	target := p.nextNode(sv, sp)
-	// A replica that has to leave its node does so also if its successor will fail.
-	if target == nil || f.Failure != "" && !p.stays(sv, sp.stale) {
+	// A replica whose node no longer meets the constraints stops also if its successor will fail.
+	unwelcome := !p.s.drained(sp.stale) && !p.stays(sv, sp.stale)
+	if target == nil || f.Failure != "" && unwelcome {
 		return spec.Cause{}
 	}
 	again := target.ID != f.Node

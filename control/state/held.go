@@ -42,7 +42,7 @@ func (s *State) Held(taskID string, now int64) string {
 	case v == nil || v.Spec.Job():
 	case v.Spec.Global():
 		if t.Live() && t.rev != v.rev && n.Status != spec.NodeDown {
-			return fmt.Sprintf("runs an old version until %s, which is paused, is active again", n.Name)
+			return fmt.Sprintf("runs an old version until %s, which %s, is active again", n.Name, unavailable(n))
 		}
 	case t.Status.State == spec.TaskLost && !slices.ContainsFunc(v.slot(t.Slot), (*task).Live):
 		if left := time.Duration(replacedAt(n, v, t, now)-now) * time.Millisecond; left > 0 {

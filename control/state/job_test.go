@@ -92,7 +92,7 @@ func TestReplicatedJob(t *testing.T) {
 	c.settle()
 	c.wantDone(job.ID, 3, 3)
 
-	// A node that is drained, or dies, has its own done elsewhere.
+	// A node that is drained finishes its own. At this level, that of one that dies is done elsewhere.
 	c.fates(runs)
 	c.change(job.ID, env("4"))
 	c.settle()
@@ -100,7 +100,7 @@ func TestReplicatedJob(t *testing.T) {
 	c.avail(c.nodes[ran[0].Node], spec.AvailabilityDrain)
 	c.down(c.nodes[ran[1].Node])
 	c.settle()
-	if ts := c.live(job.ID); len(ts) != 2 || ts[0].Node != ts[1].Node {
+	if ts := c.live(job.ID); len(ts) != 2 || ts[0].ID != ran[0].ID {
 		t.Fatal(c.dump())
 	}
 	c.fates(completes)

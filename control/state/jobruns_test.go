@@ -139,7 +139,7 @@ func TestScheduledGlobalJob(t *testing.T) {
 	c.wantRuns(v, "failed succeeded succeeded", 5)
 }
 
-func TestDrainFailsAGlobalRun(t *testing.T) {
+func TestADrainLetsAGlobalRunEnd(t *testing.T) {
 	c := newCluster(t)
 	nodes := c.joinAll(2)
 	v := c.scheduled(func(sp *spec.ServiceSpec) { sp.Mode, sp.Replicas = spec.ModeGlobalJob, 0 })

@@ -107,7 +107,7 @@ func (replicated) needs(_ *State, v *service, _ int) bool { return v.active() <=
 
 // global services have a slot on each node that their rules allow, with the node's
 // number. A node that is away keeps its slot, for what may still run there; one that
-// gives its tasks away, or that the rules no longer allow, loses it.
+// gives its tasks away, or that the rules no longer allow, loses it, but see [planner.lingers].
 type global struct{}
 
 // keeping tells whether a node keeps its slot. Those of rules that no node meets any
@@ -120,7 +120,12 @@ func (g global) shrink(p *planner, sv *servicePlan) {
 			return
 		}
 		sp := &p.slots[i]
-		if at := g.home(p, sp.slot); at < 0 || !g.keeping(p.nodes[at], sv.stay == nil || sv.stay[at], sv.unmet == "") {
+		at := g.home(p, sp.slot)
+		if at < 0 {
+			p.remove(sv, sp)
+			continue
+		}
+		if n := p.nodes[at]; !g.keeping(n, sv.stay == nil || sv.stay[at], sv.unmet == "") && !p.lingers(sv, sp, n) {
 			p.remove(sv, sp)
 		}
 	}
@@ -203,7 +208,9 @@ func (s *State) homes(v *service) (out []*node) {
 	lasting := slices.DeleteFunc(slices.Clone(rules), func(r rule) bool { return r.lapses })
 	for _, n := range s.nodes {
 		runs := slices.ContainsFunc(v.slot(n.Number), func(t *task) bool { return t.Live() && t.Desired == spec.DesiredRunning })
-		if n.Status == spec.NodeReady && keeps(n) && (runs && allow(lasting, n.Node) || assignable(n) && allow(rules, n.Node)) {
+		if s.lingersOn(v, n) {
+			out = append(out, n)
+		} else if n.Status == spec.NodeReady && keeps(n) && (runs && allow(lasting, n.Node) || assignable(n) && allow(rules, n.Node)) {
 			out = append(out, n)
 		}
 	}

@@ -31,6 +31,9 @@ type planner struct {
 	slots   []slotPlan          // of the service at hand; kept for its memory
 	hosts   map[*network][]bool // see hosting; nil: tasks are only spread
 	claims  map[string]int      // by volume: the node of a task that this plan places with it
+	booked  map[booking]int     // the node of each
+	// watchful is set if the service at hand waits for the tasks of other services.
+	watchful bool
 }
 
 // reservation is what tasks are promised of their node.
@@ -127,6 +130,7 @@ type servicePlan struct {
 
 	targets targets // the nodes that get the images of pending tasks; made with counts
 	target  *node   // the target of the slot that pick looks for a node for, or nil
+	pace    *pace   // made when first needed
 }
 
 // slotPlan is what is known of one active slot.
@@ -200,7 +204,7 @@ func (p *planner) gather(sv *servicePlan) {
 				continue
 			}
 			keep := &sp.best
-			if t.rev != v.rev || !p.stays(sv, t) {
+			if t.rev != v.rev || p.displaced(sv, t) {
 				keep = &sp.stale
 			}
 			if *keep == nil {
@@ -216,6 +220,14 @@ func (p *planner) gather(sv *servicePlan) {
 			p.slots = append(p.slots, sp)
 		}
 	}
+}
+
+// displaced reports whether a task is to be replaced because of its node. A job's task runs to its end where it is.
+func (p *planner) displaced(sv *servicePlan, t *task) bool {
+	if sv.v.Spec.Job() {
+		return p.s.mustStop(t)
+	}
+	return !p.stays(sv, t)
 }
 
 // rank orders the tasks of a slot by how much they are worth keeping.

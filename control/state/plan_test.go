@@ -420,8 +420,8 @@ func TestDrain(t *testing.T) {
 	c.avail(ns[1], spec.AvailabilityDrain)
 	c.avail(ns[2], spec.AvailabilityDrain)
 	c.settle()
-	c.wantSpread(web.ID, map[string]int{})
-	if ts := c.s.Tasks(TaskFilter{Service: web.ID}); len(ts) != 6 || ts[0].Status.Message != "no node fits: n1, n2, n3 are drained; you can run 'shoal node update --availability active NODE'" {
+	c.wantSpread(web.ID, map[string]int{"n2": 3, "n3": 3})
+	if ts := c.s.Tasks(TaskFilter{Service: web.ID}); len(ts) != 12 || ts[0].Status.Message != "no node fits: n1, n2, n3 are drained; you can run 'shoal node update --availability active NODE'" {
 		t.Fatal(c.dump())
 	}
 	c.avail(ns[0], spec.AvailabilityActive)

@@ -50,6 +50,7 @@ func (pl *Planner) Plan(s *State, now int64) (ops []ScheduleOp, next int64) {
 	vs := slices.Collect(maps.Keys(pl.open))
 	// By age: whoever was there first gets the last address.
 	slices.SortFunc(vs, olderFirst)
+	p.bookRooms(vs)
 	pl.open = map[*service]bool{} // a map that once was large stays slow to walk
 	looksUp := len(vs) > 0 && mixed(s.order, s.level)
 	for _, v := range vs {
@@ -61,9 +62,10 @@ func (pl *Planner) Plan(s *State, now int64) (ops []ScheduleOp, next int64) {
 			continue // the command that ends this stirs it
 		}
 		had, until := len(p.ops), p.next
-		p.next = 0
+		p.next, p.watchful = 0, false
 		p.versions(v)
-		if len(p.ops) > had || p.next != 0 || v.waits() {
+		waits := p.next != 0 || p.watchful || v.waits()
+		if len(p.ops) > had || waits {
 			pl.open[v] = true
 		}
 		if until != 0 {

@@ -18,11 +18,6 @@ type updater struct {
 	over bool
 }
 
-// lockTries is how often the replacement of a task on a node that gives its tasks away
-// may fail beside it, before that one is stopped first: it may hold what the other
-// needs.
-const lockTries = 3
-
 // policy is how the tasks of a service are replaced now.
 func policy(v *service) spec.UpdateConfig {
 	if v.Update.Back() {
@@ -211,6 +206,9 @@ func (p *planner) judge(sv *servicePlan) {
 			continue
 		}
 		slots++
+		if p.onlyMoves(sv, sp) {
+			continue
+		}
 		t, noPlace := p.failure(sv, sp)
 		if t != nil {
 			if failed++; first == nil {
@@ -317,7 +315,8 @@ func because(sp *slotPlan, t *task, unplaced bool) string {
 // update goes on over that.
 func (p *planner) underway(sv *servicePlan, sp *slotPlan) bool {
 	v := sv.v
-	if sp.failed {
+	kept := p.onlyMoves(sv, sp) && sp.best != nil && hasNoPlace(sp.best)
+	if sp.failed || kept {
 		return false
 	}
 	// The delay is between a slot that is done and the next.
@@ -398,15 +397,14 @@ func (p *planner) replace(sv *servicePlan, sp *slotPlan) {
 			}
 			return
 		}
-		if attempt, at, ok = p.restart(sv.v, sp.last); !leave && running(sp.stale) && attempt > lockTries &&
-			p.turnFor(sv, sp).Text == "" {
-			p.stopEarly(sv, sp)
-		}
+		attempt, at, ok = p.restart(sv.v, sp.last)
 	} else if leave && p.serves(sp.stale) {
 		if !sv.mayBegin(sp) {
 			return
 		}
 		sv.begin(sp)
+	} else if p.serves(sp.stale) && !p.s.mustStop(sp.stale) && p.paced(sv, sp.slot) {
+		return
 	}
 	if !ok {
 		return
@@ -438,7 +436,7 @@ func (p *planner) createAfter(sv *servicePlan, sp *slotPlan, attempt int, at int
 	if at > p.now {
 		o.NotBefore = at
 		p.again(at)
-	} else if why := p.nowhereBut(sv, sp); why.Code != "" && !p.s.leaves(sp.stale) {
+	} else if why := p.nowhereBut(sv, sp); why.Code != "" && !p.s.mustStop(sp.stale) {
 		o.Cause = why
 	} else if w := p.turnFor(sv, sp); w.Text == "" {
 		if !sv.v.needsFetch(p.nextNode(sv, sp)) { // else the next plan has a node get the image
@@ -500,7 +498,7 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 		switch {
 		case sp.stale != nil && sp.stale.Node != "":
 			why := p.nowhereBut(sv, sp)
-			if why.Code != "" && !p.s.leaves(sp.stale) {
+			if why.Code != "" && !p.s.mustStop(sp.stale) {
 				wait(why)
 				return
 			}
@@ -517,6 +515,7 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 			return
 		}
 	}
+	p.unbook(sv, sp.slot)
 	i, why := p.find(sv, sp.slot)
 	if i >= 0 {
 		p.op(ScheduleOp{Kind: OpAssign, Task: t.ID, Version: t.Version, Node: p.nodes[i].ID})
@@ -529,8 +528,9 @@ func (p *planner) place(sv *servicePlan, sp *slotPlan) {
 	}
 	// The new one may need what the old one has: a port of the node, an address, room.
 	// Who changed nodes' labels wants the tasks away; who changed the service has perhaps
-	// mistyped, and keeps what runs.
-	if p.s.leaves(sp.stale) || (!sv.up.st.Active() && !p.stays(sv, sp.stale)) || p.nowhereBut(sv, sp).Code == "" {
+	// mistyped, and keeps what runs. So does a drain.
+	unwelcome := !sv.up.st.Active() && !p.s.drained(sp.stale) && !p.stays(sv, sp.stale)
+	if p.s.mustStop(sp.stale) || unwelcome || p.nowhereBut(sv, sp).Code == "" {
 		stopOld(why)
 	} else {
 		wait(why)

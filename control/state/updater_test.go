@@ -350,8 +350,7 @@ func TestForce(t *testing.T) {
 	}
 }
 
-// TestLockedDrain: what can't run beside its successor does not keep its node from
-// being drained.
+// TestLockedDrain: a replica whose successor keeps failing stays, until its user lets it stop first.
 func TestLockedDrain(t *testing.T) {
 	c, id := updateCluster(t, 2, 1, nil)
 	for _, n := range c.nodes {
@@ -364,6 +363,13 @@ func TestLockedDrain(t *testing.T) {
 	}
 	at := c.nodes[c.live(id)[0].Node]
 	c.avail(at, spec.AvailabilityDrain)
+	for range 100 {
+		c.round()
+	}
+	if ts := c.live(id); len(ts) != 1 || ts[0].Node != at.id {
+		t.Fatal(c.dump())
+	}
+	c.change(id, updatePolicy(spec.UpdateConfig{Order: spec.StopFirst}))
 	c.settle()
 	if ts := c.live(id); len(ts) != 1 || ts[0].Node == at.id {
 		t.Fatal(c.dump())

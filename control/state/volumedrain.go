@@ -62,7 +62,7 @@ func (s *State) DrainOf(ref string) ([]Drained, error) {
 func (p *planner) drainOutcome(v *service, t *task, n *node, volume string) (outcome, message string) {
 	switch {
 	case p.s.pinnedTo(v, n):
-		return spec.DrainStops, fmt.Sprintf("can run only on %s: it stops until the node is active again", n.Name)
+		return spec.DrainStays, fmt.Sprintf("keeps running on %s, because it can run only there", n.Name)
 	case !p.s.volumes.anchored(v, t.Slot, n):
 		return spec.DrainLeaves, fmt.Sprintf("starts on another node, without the data that volume %s has on %s", volume, n.Name)
 	case n.Status != spec.NodeReady:

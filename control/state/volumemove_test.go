@@ -120,14 +120,14 @@ func TestDrainOutcomes(t *testing.T) {
 	}
 	moves := d.database("db", 1)
 	leaves := d.database("cache", 1, volume("cache"), onMissing(spec.MissingVolumeEmpty))
-	stops := d.database("pinned", 1, volume("pinned"), constrained("node.name==n1"))
+	stays := d.database("pinned", 1, volume("pinned"), constrained("node.name==n1"))
 	d.avail(d.named("n2"), spec.AvailabilityActive)
 	drained, err := d.s.DrainOf("n1")
 	var got []string
 	for _, x := range drained {
 		got = append(got, x.Outcome)
 	}
-	if want := []string{spec.DrainMoves, spec.DrainLeaves, spec.DrainStops}; err != nil || !slices.Equal(got, want) {
+	if want := []string{spec.DrainMoves, spec.DrainLeaves, spec.DrainStays}; err != nil || !slices.Equal(got, want) {
 		t.Fatalf("%+v, %v", drained, err)
 	}
 	d.avail(d.named("n1"), spec.AvailabilityDrain)
@@ -136,7 +136,8 @@ func TestDrainOutcomes(t *testing.T) {
 	if d.spread(moves)["n2"] != 1 || d.spread(leaves)["n2"] != 1 || len(d.s.Moves()) != 1 {
 		t.Fatalf("%s%+v", d.dump(), d.s.Moves())
 	}
-	d.wantText(d.waiting(stops), "volume pinned is on n1, which is drained")
+	d.wantText(d.waiting(stays), "volume pinned is on n1, which is drained")
+	d.wantLeast(stays, 1)
 }
 
 func TestMoveSurvivesDeaths(t *testing.T) {

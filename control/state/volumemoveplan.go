@@ -37,7 +37,7 @@ func (p *planner) moveVolumes() bool {
 			continue
 		}
 		for _, t := range p.s.volumes.anchoredOn(n) {
-			if m, _ := p.drainMove(t, n); m != nil && p.mayRetry(m) {
+			if m, _ := p.drainMove(t, n); m != nil && p.mayRetry(m) && !p.paced(&servicePlan{v: p.s.versionOf(t)}, t.Slot) {
 				m.ID = p.newID(p.s.services[t.Service], t.Slot)
 				p.op(ScheduleOp{Kind: OpMove, Move: m})
 				return true

@@ -1,9 +1,7 @@
 package state
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
@@ -24,53 +22,6 @@ func (q Data) Copies(names []string) []VolumeCopy { return q.p.s.volumes.copiesO
 
 // MoveWait returns why a move may not stop its replicas yet.
 func (q Data) MoveWait(m spec.VolumeMove) Wait { return q.p.moveWait(&m) }
-
-// Queued are the replicas of a service that leave a drained node in turn, without a volume.
-type Queued struct {
-	Service  string // name
-	Replicas int
-	Wait     Wait
-}
-
-// Queued returns the replicas that a node's drain has not begun to replace, by the name of their service.
-func (q Data) Queued(ref string) (out []Queued) {
-	p := q.p
-	n, err := p.s.node(ref)
-	if err != nil {
-		return nil
-	}
-	left, barred, anyCutOff := map[string]int{}, map[string]Wait{}, p.anyCutOff()
-	for _, t := range n.tasks {
-		v := p.s.services[t.Service]
-		if v == nil || v.Spec.Global() || v.InCanary(t.ID) || !p.serves(t) || p.s.volumes.anchored(v, t.Slot, n) {
-			continue
-		}
-		placed := func(o *task) bool { return o.seq > t.seq && o.Live() && o.Node != "" && !v.InCanary(o.ID) }
-		if anyCutOff {
-			if w := p.pathWait(p.known(v.oldVersion()), t); w.Text != "" {
-				barred[v.ID] = w
-			}
-		}
-		limit, _ := p.budget(v)
-		fetching := slices.ContainsFunc(v.slot(t.Slot), p.s.fetches.pending)
-		if barred[v.ID].Stalled || fetching || limit > 0 && limit < v.Spec.Replicas && !slices.ContainsFunc(v.slot(t.Slot), placed) {
-			left[v.ID]++
-		}
-	}
-	for id, replicas := range left {
-		v := p.s.services[id].oldVersion()
-		if p.placeless(p.known(v), n) {
-			continue
-		}
-		queued := Queued{Service: v.Spec.Name, Replicas: replicas, Wait: barred[id]}
-		if !queued.Wait.Stalled && slices.ContainsFunc(v.tasks, awaitsTurn) {
-			queued.Wait = p.waitFor(v, p.outages(v, nil), 1)
-		}
-		out = append(out, queued)
-	}
-	slices.SortFunc(out, func(a, b Queued) int { return cmp.Compare(a.Service, b.Service) })
-	return out
-}
 
 // majorityWarning says that one node has most of the members of a service with a volume for each. Its Kind is empty
 // if none has, or if the service has only one node to run on.

@@ -11,6 +11,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -99,7 +100,7 @@ func (s *Server) nodeInspect(w http.ResponseWriter, r *http.Request) error {
 	return ok(w, d)
 }
 
-// nodeUpdate sets role, availability and all labels.
+// nodeUpdate sets role, availability and all labels. It answers a drain when the node is empty.
 func (s *Server) nodeUpdate(w http.ResponseWriter, r *http.Request) error {
 	version, err := strconv.ParseUint(r.FormValue("version"), 10, 64)
 	if err != nil {
@@ -133,9 +134,17 @@ func (s *Server) nodeUpdate(w http.ResponseWriter, r *http.Request) error {
 			req.RemoveLabels = append(req.RemoveLabels, k)
 		}
 	}
-	if req.Role != nil || req.Availability != nil || len(req.SetLabels)+len(req.RemoveLabels) > 0 {
+	changes := req.Role != nil || req.Availability != nil || len(req.SetLabels)+len(req.RemoveLabels) > 0
+	if changes {
 		if _, err := s.c.Control.UpdateNode(r.Context(), req); err != nil {
 			return err
+		}
+	}
+	// A request that changes nothing repeats a drain.
+	if in.Availability == swarm.NodeAvailabilityDrain && (req.Availability != nil || !changes) {
+		if err := s.c.AwaitTurns(r.Context(), n.GetId(), func(string) {}); err != nil {
+			return status(http.StatusConflict, "node %s gets no new tasks, and its drain goes on, but don't switch it off yet: %s",
+				n.GetName(), client.Message(err))
 		}
 	}
 	w.WriteHeader(http.StatusOK)

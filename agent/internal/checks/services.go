@@ -24,7 +24,7 @@ func Services(_ context.Context, n *doctor.Node, r *doctor.Report) {
 // serviceFindings reports the services that have fewer running replicas than they should,
 // if a task says why, and the jobs that have failed.
 func serviceFindings(o *doctor.Cluster) []doctor.Finding {
-	var out []doctor.Finding
+	out := drainFindings(o)
 	for _, p := range client.ServiceProblems(o.Services, o.Tasks) {
 		out = append(out, doctor.Warn(fmt.Sprintf("%s has %d of %d replicas: %s", p.Service.GetSpec().GetName(), p.Service.Running, client.Desired(p.Service), p.Reason), p.Hint))
 	}

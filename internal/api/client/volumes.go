@@ -11,7 +11,6 @@ import (
 	"connectrpc.com/connect"
 	"github.com/docker/go-units"
 
-	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
@@ -162,16 +161,6 @@ func (c *Client) AwaitMove(ctx context.Context, move *shoalv1.VolumeMove, show f
 
 func keptError(m *shoalv1.VolumeMove) error {
 	return goesOn{fmt.Errorf("volume %s is on %s now, but %s: see 'shoal doctor'", strings.Join(m.Volumes, ", "), m.ToName, m.Message)}
-}
-
-// LeavesFiles reports whether a replica on a drained node writes to a directory or volume of the node about which
-// the managers' answer for that drain says nothing.
-func LeavesFiles(t *shoalv1.Task, drain *shoalv1.ListVolumesResponse) bool {
-	c := api.ToContainer(t.GetSpec().GetContainer())
-	if drain.GetTracked() {
-		c.Mounts = slices.DeleteFunc(c.Mounts, func(m spec.Mount) bool { return m.Type == spec.MountVolume && !spec.VolumeBind(m.DriverOpts) })
-	}
-	return t.Desired == spec.DesiredRunning && c.WritesNode()
 }
 
 // Note returns what a task's node says of it, and what the managers say of its volumes.

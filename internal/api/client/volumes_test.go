@@ -2,6 +2,7 @@ package client
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,34 +11,34 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// TestDrainEnds gives a drain the managers' answers one by one. Only the last one may end it.
+// TestDrainEnds gives a drain the managers' answers, one each minute. Only the last one may end it.
 func TestDrainEnds(t *testing.T) {
 	type answer = shoalv1.ListVolumesResponse
-	say := func(outcome, phase string) *answer {
+	say := func(text, phase string) *answer {
 		a := &answer{}
-		if outcome != "" {
-			a.Drained = []*shoalv1.ListVolumesResponse_Drained{{Volume: "pg", Outcome: outcome, Message: "it " + outcome}}
+		if text != "" {
+			a.Queued = []*shoalv1.ListVolumesResponse_Queued{{Service: "db", WaitsFor: text, Stalled: text == "stays", PatienceMs: 90_000}}
 		}
 		if phase != "" {
 			a.Moves = []*shoalv1.VolumeMove{{Id: "m", From: "n1", Volumes: []string{"pg"}, Phase: phase}}
 		}
 		return a
 	}
-	moves := say(spec.DrainMoves, "")
+	moves, stays := say("moves", ""), say("stays", "")
 	for name, c := range map[string]struct {
 		answers []*answer
 		want    string
 	}{
-		"moved":          {[]*answer{moves, say("", spec.MoveFinishing), say("", spec.MoveRemoving), say("", spec.MoveDone)}, ""},
-		"no room":        {[]*answer{say(spec.DrainStays, "")}, "it stays"},
-		"failed":         {[]*answer{moves, say("", spec.MoveFailed), say(spec.DrainStays, spec.MoveFailed)}, "it stays"},
-		"node went down": {[]*answer{moves, say(spec.DrainStops, spec.MoveFailed)}, "it stops"},
-		"node was down":  {[]*answer{say(spec.DrainStops, "")}, ""},
-		"chose empty":    {[]*answer{moves, say(spec.DrainLeaves, "")}, ""},
+		"empty":           {[]*answer{say("", "")}, ""},
+		"moved":           {[]*answer{moves, say("", spec.MoveFinishing), say("", spec.MoveRemoving), say("", spec.MoveDone)}, ""},
+		"no room":         {[]*answer{stays, stays}, "stays"},
+		"room is found":   {[]*answer{stays, moves, stays, say("", "")}, ""},
+		"the move failed": {[]*answer{moves, say("stays", spec.MoveCopying), say("stays", spec.MoveFailed), stays}, "stays"},
+		"nothing changes": {slices.Repeat([]*answer{moves}, 13), "nothing has changed for 12m0s: moves"},
 	} {
-		d := &draining{node: "n1", show: func(*shoalv1.VolumeMove) {}, ended: map[string]bool{}, left: map[string]bool{}, busy: time.Now()}
+		d := &draining{node: "n1", showMove: func(*shoalv1.VolumeMove) {}, showLine: func(string) {}, ended: map[string]bool{}, lines: map[string]string{}}
 		for i, a := range c.answers {
-			done, err := d.look(a)
+			done, err := d.look(a, time.Unix(int64(60*(i+1)), 0))
 			if last := i == len(c.answers)-1; done != last || (err != nil) != (last && c.want != "") {
 				t.Errorf("%s: after answer %d: done %t, %v", name, i, done, err)
 			} else if err != nil && (!errors.Is(err, ErrGoesOn) || !strings.Contains(err.Error(), c.want)) {

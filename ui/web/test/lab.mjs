@@ -171,7 +171,7 @@ test("restart, drain, activate and update show their plans first", async () => {
   await change("Restart", "3 replicas are replaced, all at once.");
   await sees(section(page, "Update"), "update completed");
   await go(page, "Nodes", "node5");
-  await change("Drain", "Global services stop there: gateway.");
+  await change("Drain", "Global services stop there last: gateway.");
   await sees(page, "No tasks.");
   await change("Activate", "New tasks can start there.");
   await sees(section(page, "Tasks"), "gateway");

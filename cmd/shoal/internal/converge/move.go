@@ -47,6 +47,18 @@ func (v *MoveView) Show(m *shoalv1.VolumeMove) {
 	v.open = m.Id
 }
 
+// ShowLine prints a line of other progress between those of the moves.
+func (v *MoveView) ShowLine(line string) {
+	if v.quiet {
+		return
+	}
+	if v.open != "" {
+		fmt.Fprintln(v.c.Err)
+	}
+	v.open = ""
+	fmt.Fprintln(v.c.Err, line)
+}
+
 // End closes the last line, and returns the error of the wait as a command's.
 func (v *MoveView) End(err error) error {
 	if v.open != "" {

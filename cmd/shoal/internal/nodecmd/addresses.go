@@ -35,7 +35,7 @@ func awaitAddresses(ctx context.Context, c *cli.Env, node string) error {
 const clientsWait = 15 * time.Second
 
 // awaitClients waits until the clients of a node's proxy have moved with the floating addresses. Streams stay.
-func awaitClients(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo) {
+func awaitClients(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo) error {
 	ctx, cancel := context.WithTimeout(ctx, clientsWait)
 	defer cancel()
 	for left := uint32(0); n.GetStatus() == spec.NodeReady; {
@@ -44,12 +44,12 @@ func awaitClients(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo) {
 			left = resp.GetLeaving()
 		}
 		if left == 0 {
-			return // also if the node can't tell
+			return nil // also if the node can't tell
 		}
 		if !sleep.For(ctx, 100*time.Millisecond) {
-			fmt.Fprintf(c.Err, "warning: the proxy of %s still has open requests on %d connections: wait before you switch "+
-				"it off\n", n.GetName(), left)
-			return
+			return cli.Pending("node %s is empty, but its proxy still has open requests on %d connections: repeat the command "+
+				"before you switch it off", n.GetName(), left)
 		}
 	}
+	return nil
 }

@@ -9,98 +9,39 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
-	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
-	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// drain is a drain that the user asks for.
-type drain struct {
-	node   *shoalv1.NodeInfo
-	before *shoalv1.ListVolumesResponse
-	others []string // names of the replicas that write to files of the node which don't move
-}
-
-// planDrain finds out what a node's drain does to data.
-func planDrain(ctx context.Context, c *cli.Env, ref string) (*drain, error) {
+// volumesBefore returns what the drain of a node will do to its volumes.
+func volumesBefore(ctx context.Context, c *cli.Env, ref string) (*shoalv1.ListVolumesResponse, error) {
 	nodes, _, err := c.Nodes(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	d := &drain{node: nodes[0]}
-	if d.before, err = c.API().Volumes(ctx, &shoalv1.ListVolumesRequest{Drain: d.node.Id}); err != nil {
-		return nil, err
-	}
-	tasks, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{Node: d.node.Id})
-	if err != nil {
-		return nil, err
-	}
-	tasks = slices.DeleteFunc(tasks, func(t *shoalv1.Task) bool { return t.Service == "" || !client.LeavesFiles(t, d.before) })
-	if len(tasks) == 0 {
-		return d, nil
-	}
-	services, err := c.Services(ctx)
-	for _, t := range tasks {
-		if i := slices.IndexFunc(services, func(s *shoalv1.Service) bool { return s.Id == t.Service }); i >= 0 && !view.Global(services[i].GetSpec().GetMode()) {
-			d.others = append(d.others, fmt.Sprintf("%s.%d", services[i].GetSpec().GetName(), t.Slot))
-		}
-	}
-	return d, err
+	return c.API().Volumes(ctx, &shoalv1.ListVolumesRequest{Drain: nodes[0].GetId()})
 }
 
-// followDrain warns of data that a drain leaves behind, and waits for the volumes that it moves and for the
-// replicas that leave in turn.
-func followDrain(ctx context.Context, c *cli.Env, d *drain, detach, quiet bool) error {
-	if len(d.others) > 0 {
-		fmt.Fprintf(c.Err, "warning: these replicas write to a volume or directory of %s, which doesn't move with them: %s\n",
-			d.node.Name, spec.FormatNames(d.others))
-	}
-	wait := false
-	for _, r := range d.before.Drained {
-		moves := r.Outcome == spec.DrainMoves || r.Outcome == spec.DrainStays
-		if wait = wait || moves; !moves || detach && r.Outcome == spec.DrainStays {
-			fmt.Fprintf(c.Err, "warning: %s\n", r.Message)
-		}
-	}
-	leaving := slices.ContainsFunc(d.before.Moves, func(m *shoalv1.VolumeMove) bool {
-		return m.From == d.node.Id && spec.VolumeMove{Phase: m.Phase}.Active()
-	})
-	var err error
-	if !detach && (wait || leaving) {
-		view := converge.NewMoveView(c, quiet)
-		err = view.End(c.API().AwaitDrain(ctx, d.node.Id, d.before, view.Show))
-	}
-	if !detach && err == nil && len(d.before.GetQueued()) > 0 {
-		err = c.API().AwaitTurns(ctx, d.node.GetId(), func(line string) {
-			if !quiet {
-				fmt.Fprintln(c.Err, line)
-			}
-		})
-	}
+// awaitDrain waits until a drained node can be switched off. before is what the managers said of its volumes earlier.
+func awaitDrain(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo, before *shoalv1.ListVolumesResponse, quiet bool) error {
+	view := converge.NewMoveView(c, quiet)
+	err := view.End(c.API().AwaitEmpty(ctx, n.GetId(), before, view.Show, view.ShowLine))
 	if err != nil {
-		return cli.Pending("node %s gets no new tasks, but it isn't empty: %w", d.node.Name, err)
+		return cli.Pending("node %s gets no new tasks, and its drain goes on, but don't switch it off yet:\n%w", n.GetName(), err)
 	}
-	return nil
+	if err := awaitAddresses(ctx, c, n.GetName()); err != nil {
+		return cli.PendingError{Err: err}
+	}
+	return awaitClients(ctx, c, n)
 }
 
-// noteRemaining names the replicas that still run on a drained node, because users switch it off next. That is usual,
-// so it is no warning.
-func noteRemaining(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo) {
-	tasks, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{Node: n.GetId()})
-	if err != nil || n.GetStatus() != spec.NodeReady {
-		return
-	}
-	var names []string
-	for _, t := range tasks {
-		if t.GetService() != "" && !client.Ended(t) {
-			names = append(names, t.GetName())
+// warnOfData names the data that a drain leaves behind. With detach it also names the replicas that stay with theirs.
+func warnOfData(c *cli.Env, before *shoalv1.ListVolumesResponse, detach bool) {
+	for _, r := range before.GetDrained() {
+		if r.GetOutcome() == spec.DrainLeaves || detach && r.GetOutcome() != spec.DrainMoves {
+			fmt.Fprintf(c.Err, "warning: %s\n", r.GetMessage())
 		}
-	}
-	if len(names) > 0 {
-		fmt.Fprintf(c.Err, "note: %s isn't empty yet, and still runs %s: check 'shoal node ps %[1]s' before you switch it off\n",
-			n.GetName(), spec.FormatNames(names))
 	}
 }
 

@@ -54,9 +54,9 @@ the node when the command returns. It then names them.`,
 			if req.SetLabels, err = keyvalue.Labels(add); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			var d *drain
+			var before *shoalv1.ListVolumesResponse // nil: this is no drain
 			if availability == spec.AvailabilityDrain {
-				if d, err = planDrain(cmd.Context(), c, req.Ref); err != nil {
+				if before, err = volumesBefore(cmd.Context(), c, req.Ref); err != nil {
 					return err
 				}
 			}
@@ -70,19 +70,14 @@ the node when the command returns. It then names them.`,
 					return err
 				}
 			}
-			if d != nil {
+			if before != nil {
 				warnOfImages(cmd.Context(), c, resp.GetNode().GetId())
-				if err := followDrain(cmd.Context(), c, d, detach, quiet); err != nil {
+				warnOfData(c, before, detach)
+			}
+			if before != nil && !detach {
+				if err := awaitDrain(cmd.Context(), c, resp.GetNode(), before, quiet); err != nil {
 					return err
 				}
-			}
-			if availability == spec.AvailabilityDrain && !detach {
-				if err := awaitAddresses(cmd.Context(), c, resp.GetNode().GetName()); err != nil {
-					return cli.PendingError{Err: err}
-				}
-				awaitClients(cmd.Context(), c, resp.GetNode())
-				warnOfUnplaced(cmd.Context(), c, d)
-				noteRemaining(cmd.Context(), c, resp.GetNode())
 			}
 			converge.WarnOfDoors(cmd.Context(), c)
 			fmt.Fprintln(c.Out, resp.Node.Name)

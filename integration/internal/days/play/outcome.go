@@ -98,7 +98,7 @@ func (t *turn) checkDone() {
 		node := t.args[0]
 		t.want(node, "availability", t.now.nodes[node].GetAvailability(), t.Flag("availability"))
 		for _, p := range t.now.programs {
-			if t.Flag("availability") == "drain" && !t.Detached() && !t.now.hopeless(t.now.services[p.service]) {
+			if t.Flag("availability") == "drain" && !t.Detached() {
 				t.want(p.service, "left", p.node == node, false)
 			}
 		}

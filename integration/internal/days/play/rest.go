@@ -65,7 +65,7 @@ func (t *turn) checkReplicas(name string, v service) {
 		runs := where(v.healthy(), func(p program) bool { return p.task == task.Id })
 		switch state := task.Status.State; {
 		case state == spec.TaskPending.String() && t.mayWait(v, task.Slot):
-		case task.GetStatus().GetCause().GetCode() == cause.WaitsForTurn && v.short():
+		case task.GetStatus().GetCause().GetCode() == cause.WaitsForTurn && (v.short() || v.paused()):
 		case hopeless && state != spec.TaskRunning.String() && len(runs) == 0 && versionOf(&shoalv1.ServiceSpec{Task: task.Spec}).release == want.release:
 		case v.role() == plan.Job:
 			t.report("3/job-hangs", name, facts{state: true}, "%s is %s: %s", task.Name, state, task.Status.Message)

@@ -129,9 +129,9 @@ func (s *Volumes) List(st *state.State, req *shoalv1.ListVolumesRequest) (*shoal
 	if req.Drain == "" {
 		return resp, nil
 	}
-	for _, q := range st.Data().Queued(req.Drain) {
+	for _, q := range st.Data().Queued(req.Drain, time.Now().UnixMilli()) {
 		resp.Queued = append(resp.Queued, &shoalv1.ListVolumesResponse_Queued{Service: q.Service, Replicas: int32(q.Replicas),
-			WaitsFor: q.Wait.Text, Stalled: q.Wait.Stalled})
+			WaitsFor: q.Wait.Text, Stalled: q.Wait.Stalled, PatienceMs: q.Patience.Milliseconds()})
 	}
 	drained, err := st.DrainOf(req.Drain)
 	for _, d := range drained {
