@@ -30,11 +30,14 @@ func replacedAt(n *node, v *service, t *task, now int64) int64 {
 // Held says why the managers don't replace a replica yet, and when they will. It returns "" for other tasks.
 func (s *State) Held(taskID string, now int64) string {
 	t := s.tasks[taskID]
-	if t == nil || !wanted(t) {
+	if t == nil {
 		return ""
 	}
+	if v := s.services[t.Service]; v != nil && s.mayWorkOn(v, t) {
+		return s.lostText(v, t)
+	}
 	n := s.nodes[t.Node]
-	if n == nil || n.Status != spec.NodeDown && n.Availability != spec.AvailabilityPause {
+	if !wanted(t) || n == nil || assignable(n) {
 		return ""
 	}
 	v := s.versionOf(t)

@@ -32,12 +32,19 @@ func (p *planner) job(sv *servicePlan) {
 	if p.recallStalled(sv) {
 		return
 	}
-	limit, active := v.concurrency(len(p.nodes)), 0
+	if slices.ContainsFunc(v.tasks, func(t *task) bool { return p.lost[t] }) {
+		return // the next plan knows whether they had started
+	}
+	lost := p.s.lostAtWork(v)
+	held := func(slot int) bool {
+		return slices.ContainsFunc(lost, func(t *task) bool { return t.Slot == slot || t.rev != v.rev })
+	}
+	limit, active := v.concurrency(len(p.nodes)), len(lost)
 	if v.startsNothing() {
 		limit = 0
 	}
 	for _, t := range v.tasks { // also those that are just ending
-		if !t.Status.State.Ended() && !p.lost[t] {
+		if !t.Status.State.Ended() {
 			active++
 		}
 	}
@@ -56,6 +63,7 @@ func (p *planner) job(sv *servicePlan) {
 			p.stop(sp.stale, "")
 		}
 		switch {
+		case held(sp.slot):
 		case sp.best != nil && sp.best.Node == "":
 			sp.stale = nil // it does not hold its successor up
 			p.place(sv, sp)
@@ -71,7 +79,7 @@ func (p *planner) job(sv *servicePlan) {
 		return
 	}
 	for slot := 1; slot <= v.Spec.Replicas && active < limit && !p.full(); slot++ {
-		if !p.active(slot) {
+		if !p.active(slot) && !held(slot) {
 			p.create(sv, slot, 0, 0, nil)
 			active++
 		}

@@ -40,7 +40,8 @@ func ScheduledJobs(s *State) (out []ScheduledJob) {
 	for _, v := range s.services {
 		if v.Runs != nil && !v.removed {
 			run := jobRuns{s}.outcome(v)
-			out = append(out, ScheduledJob{v.Service, run.Result == spec.RunRunning || v.unended(), run != v.Runs.Newest()})
+			busy := run.Result == spec.RunRunning || v.unended() || len(s.lostAtWork(v)) > 0
+			out = append(out, ScheduledJob{v.Service, busy, run != v.Runs.Newest()})
 		}
 	}
 	slices.SortFunc(out, func(a, b ScheduledJob) int { return cmp.Compare(a.ID, b.ID) })
@@ -52,6 +53,9 @@ type runEnv interface {
 	partEnv
 	Completed(serviceID string) (done, total int)
 	stirService(v *service)
+	lostAtWork(v *service) []*task
+	lostText(v *service, t *task) string
+	staysLost(v *service, t *task) bool
 }
 
 // jobRuns begins and ends the runs of jobs.
@@ -77,7 +81,9 @@ func (j jobRuns) step(v *service, c *StepJob) Result {
 
 // runNow begins a run that a user has asked for, also of a job without a schedule.
 func (j jobRuns) runNow(v *service, now int64) error {
-	switch name := v.Spec.Name; {
+	switch name, lost := v.Spec.Name, j.env.lostAtWork(v); {
+	case len(lost) > 0:
+		return failf(ErrInvalid, "task %s is lost: %s", lost[0].Name, j.env.lostText(v, lost[0]))
 	case !v.Spec.Job():
 		return failf(ErrInvalid, "service %s is no job: %s restarts its replicas", name, advice.ReplaceReplicas.For(name))
 	case v.scaledToZero():
@@ -142,7 +148,7 @@ func (j jobRuns) outcome(v *service) spec.Run {
 		if !t.undone(v) {
 			continue
 		}
-		if t.retried(v) && !revived {
+		if t.retried(v) && !revived && !j.env.staysLost(v, t) {
 			return run
 		}
 		failed = append(failed, t)

@@ -146,9 +146,20 @@ func TestADrainLetsAGlobalRunEnd(t *testing.T) {
 	c.must(c.stepOf(v, true))
 	c.settle()
 	c.avail(nodes[1], spec.AvailabilityDrain)
-	c.wantRuns(v, "running", 1)
+	c.wantRuns(v, "running", 2)
 	c.fates(completes)
-	c.wantRuns(v, "failed", 1)
+	c.wantRuns(v, "succeeded", 2)
+}
+
+func TestADeadNodeHoldsUpNoGlobalRun(t *testing.T) {
+	c := newCluster(t)
+	nodes := c.joinAll(2)
+	v := c.scheduled(func(sp *spec.ServiceSpec) { sp.Mode, sp.Replicas, sp.RestartMax = spec.ModeGlobalJob, 0, 1 })
+	c.must(c.stepOf(v, true))
+	c.settle()
+	c.down(nodes[1])
+	c.fates(completes)
+	c.wantRuns(v, "failed", 2)
 }
 
 func TestARunThatItsScheduleReplacesHasFailed(t *testing.T) {
@@ -198,6 +209,9 @@ func TestRunsNeverOverlap(t *testing.T) {
 			},
 		})
 		c.fates(completes)
+		for _, n := range nodes {
+			c.back(n)
+		}
 		c.settle()
 		c.must(c.stepOf(v, false))
 		if job := ScheduledJobs(c.s)[0]; job.Busy || job.Ended {

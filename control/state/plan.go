@@ -252,6 +252,8 @@ func (p *planner) restart(v *service, last *task) (attempt int, at int64, ok boo
 	switch {
 	case last.rev != v.rev:
 		return 0, 0, true
+	case last.neverStarted():
+		return last.Attempt, 0, true
 	case !v.Spec.Restarts(last.Status.State):
 		return 0, 0, false
 	case last.Status.State == spec.TaskLost || last.was != 0 || p.lost[last] || last.Status.Cause.Code == cause.NodeRestarted:

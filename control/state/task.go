@@ -108,7 +108,7 @@ func (s *State) assign(t *task, n *node, asked []spec.NetworkAttachment) error {
 		as = append(as, at)
 	}
 	t.Attachments = as
-	t.Node = n.ID
+	t.Node, t.AsksFirst = n.ID, s.asksFirst(s.services[t.Service], n)
 	s.slotAddrs().assigned(s.services[t.Service], t)
 	s.services[t.Service].bequeath(t)
 	s.volumes.claim(t)
@@ -354,6 +354,9 @@ func (s *State) report(t *task, st spec.TaskStatus, now int64) {
 		s.recount(s.nodes[t.Node])
 	}
 	t.Status, t.Version = st, s.index
+	if t.AsksFirst && st.State == spec.TaskStarting {
+		s.touchTask(t) // its node waits to hear that
+	}
 	if st.State != cur.State {
 		s.taskEvent(t, st.State.String())
 	}

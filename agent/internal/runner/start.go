@@ -58,6 +58,9 @@ func (r *runner) startProgram(ctx context.Context, t spec.Task) error {
 		return errNotStarted
 	}
 	r.state(spec.TaskStarting, noCause)
+	if !r.awaitGoAhead(ctx) {
+		return errNotStarted
+	}
 	err = r.rt.Start(ctx, t.ID)
 	if err == nil {
 		r.programStarted(ctx)

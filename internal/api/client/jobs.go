@@ -66,7 +66,10 @@ func JobProblem(s *shoalv1.Service, tasks []*shoalv1.Task) (text, hint string) {
 	name, runs := s.GetSpec().GetName(), api.ToRuns(s.GetRuns())
 	hint = fmt.Sprintf("see its output with 'shoal svc logs %s', and run it again with %s", name, advice.RunJob.For(name))
 	run, failed := runs.Failure()
+	lost := slices.IndexFunc(tasks, func(t *shoalv1.Task) bool { return Lost(t) && t.GetHeld() != "" })
 	switch {
+	case lost >= 0 && s.GetSpec().GetMode() == spec.ModeReplicatedJob:
+		return fmt.Sprintf("job %s has lost task %s with its node", name, tasks[lost].GetName()), tasks[lost].GetHeld()
 	case s.GetOverrunMs() != 0:
 		return fmt.Sprintf("job %s has run since %s, and so got no run at %s", name, RunTime(s, runs.Newest().Started), RunTime(s, s.GetOverrunMs())),
 			fmt.Sprintf("check it with 'shoal svc ps %s'; %s stops it and begins anew", name, advice.ReplaceReplicas.For(name))
