@@ -6,8 +6,8 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// A job's slots are run to their end, once for each template: with every change of it,
-// or --force, all begin anew. A slot is done when its newest task of this template has
+// A job's slots are run to their end, once for each template: with a new definition,
+// or --force, all begin anew (jobchange.go). A slot is done when its newest task of this template has
 // completed. jobruns.go has what differs for a job with a schedule.
 
 // replicatedJob has as many slots as replicas, of which some at most run at once.
@@ -110,7 +110,7 @@ func (s *State) Completed(serviceID string) (done, total int) {
 			done, last = done+1, t.Slot
 		}
 	}
-	if v.betweenRuns() {
+	if v.betweenRuns() || v.Restored {
 		return done, done
 	}
 	if !v.Spec.Global() {

@@ -161,8 +161,14 @@ func (p *planner) service(v *service) {
 	for i := range p.slots {
 		p.slots[i].asleep = sv.mode.asleep(p, &p.slots[i])
 	}
+	if v.Restored {
+		p.endRun(sv)
+		p.completeUpdate(sv)
+		return
+	}
 	if v.Spec.Job() {
 		p.job(sv)
+		p.completeUpdate(sv)
 		return
 	}
 	if p.recall(sv) {

@@ -70,6 +70,7 @@ func (s *State) createService(c *CreateService) Result {
 	s.services[v.ID] = v
 	s.outside.set(v, servers)
 	jobRuns{s}.follow(v, spec.ServiceSpec{}, v.rev, c.Created)
+	v.Restored = c.Restore && sp.Job() && !sp.Scheduled()
 	s.slotAddrs().begin(v)
 	s.followStorage(v)
 	s.slotAddrs().follow(v)
@@ -252,13 +253,14 @@ func (s *State) updateService(c *UpdateService) Result {
 	if err := s.volumes.admitUpdate(v, v, next); err != nil {
 		return Result{Err: err}
 	}
-	before := v.Service
+	before, was := v.Service, v.beforeChange()
 	var u undo
 	spare(s.network, next.Networks, &u)
 	if err := (routeMoves{&s.routing, s}).update(v, next, c); err != nil {
 		u.run()
 		return Result{Err: err}
 	}
+	s.decideRun(v, was, c.Rollback || c.Restore)
 	if v.Runs != nil && !c.Rollback && !v.scaledToZero() && v.Spec.ForceUpdate > before.Spec.ForceUpdate {
 		jobRuns{s}.begin(v, 0, c.Now)
 	}

@@ -577,9 +577,11 @@ func (s *State) rollBack(v *service, now int64) error {
 	if v.Previous == nil {
 		return failf(ErrInvalid, "service %s does not have a previous spec", v.Spec.Name)
 	}
+	was := v.beforeChange()
 	if err := s.respec(v, v.Previous.Clone(), now); err != nil {
 		return err
 	}
+	s.decideRun(v, was, true)
 	v.Previous, v.prevRev = nil, 0
 	return nil
 }

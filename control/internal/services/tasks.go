@@ -94,7 +94,12 @@ func (s *Services) TaskInfo(st *state.State, t spec.Task, faults map[string][]*s
 
 // StopTask stops or removes a task.
 func (s *Services) StopTask(ctx context.Context, req *shoalv1.StopTaskRequest) (*shoalv1.StopTaskResponse, error) {
-	_, err := s.h.Propose(ctx, state.Command{StopTask: &state.StopTask{Ref: req.Ref, Remove: req.Remove, Stopping: api.ToStopping(req.Stopping)}})
+	var err error
+	s.h.Read(func(st *state.State) { err = st.Data().CheckStop(req.GetRef(), req.GetRemove()) })
+	if err != nil {
+		return nil, leader.Error(err)
+	}
+	_, err = s.h.Propose(ctx, state.Command{StopTask: &state.StopTask{Ref: req.Ref, Remove: req.Remove, Stopping: api.ToStopping(req.Stopping)}})
 	return &shoalv1.StopTaskResponse{}, err
 }
 

@@ -415,6 +415,9 @@ func wired(t *shoalv1.Task) bool {
 // Desired is how many tasks a service should have now. Leaders of before there were
 // modes do not say.
 func Desired(s *shoalv1.Service) int {
+	if s.GetRestored() {
+		return 0
+	}
 	if cmp.Or(s.GetSpec().GetMode(), spec.ModeReplicated) == spec.ModeReplicated && len(s.GetSpec().GetAttach())+len(s.GetSpec().GetBackends()) == 0 {
 		return int(s.GetSpec().GetReplicas())
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -188,7 +189,10 @@ func replaceBlob(ctx context.Context, c *cli.Env, b *shoalv1.Blob, file string, 
 	}
 	errs := []error{err}
 	for _, s := range users {
-		if !detach && ctx.Err() == nil {
+		if (spec.ServiceSpec{Mode: s.GetSpec().GetMode()}).Job() {
+			name := s.GetSpec().GetName()
+			fmt.Fprintf(c.Err, "note: job %s gets the new version in its next run: %s starts one\n", name, advice.RunJob.For(name))
+		} else if !detach && ctx.Err() == nil {
 			errs = append(errs, converge.Service(ctx, c, s, quiet))
 		}
 	}
