@@ -139,7 +139,7 @@ func (p *project) restarts() {
 		}
 	}
 	if len(names) > 0 {
-		p.warnings = append(p.warnings, fmt.Sprintf("%s: nothing restarts %s after an exit, a failed health check or a reboot: "+
+		p.warnings = append(p.warnings, fmt.Sprintf("%s: nothing restarts %s after an exit or a reboot: "+
 			`write 'restart: always' for a server, or 'restart: "no"' for a program that runs once`,
 			strings.Join(slices.Compact(places), ", "), strings.Join(names, ", ")))
 	}

@@ -3,7 +3,6 @@ package state
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	routeoptions "github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/spec"
@@ -18,7 +17,6 @@ type Forecast struct {
 	healthy  []int // slots
 	down     []outage
 	names    map[int]string // of the replicas that are down, by slot
-	grace    time.Duration  // the replicas' stop grace period
 }
 
 // Forecast returns the Forecast of a service.
@@ -31,8 +29,7 @@ func (q Data) Forecast(ref string) Forecast {
 		return Forecast{routes: whole.Spec.Routes}
 	}
 	v := whole.oldVersion()
-	f := Forecast{routes: whole.Spec.Routes, replicas: v.Spec.Replicas, members: v.hasMembers(), names: map[int]string{},
-		grace: v.Spec.Task.Grace()}
+	f := Forecast{routes: whole.Spec.Routes, replicas: v.Spec.Replicas, members: v.hasMembers(), names: map[int]string{}}
 	for _, o := range q.p.outages(v, nil) {
 		if o.slot != 0 {
 			f.down, f.names[o.slot] = append(f.down, o), q.p.replicaName(v, o.slot)
@@ -49,17 +46,7 @@ func (q Data) Forecast(ref string) Forecast {
 
 // Warnings returns what the user should know of the change that has led to v.
 func (f Forecast) Warnings(v *spec.Service) []string {
-	return slices.Concat(routeoptions.Opened(f.routes, v.Spec.Routes), f.outages(v), f.shortGrace(v))
-}
-
-// shortGrace warns if an update stops replicas sooner than the service's new grace period says.
-func (f Forecast) shortGrace(v *spec.Service) []string {
-	now := v.Spec.Task.Grace()
-	if len(f.healthy) == 0 || now <= f.grace || !v.Update.Active() || v.Update.Back() {
-		return nil
-	}
-	return []string{fmt.Sprintf("the old replicas of %s keep their stop grace period of %s, and only the new ones get %s",
-		v.Spec.Name, f.grace, now)}
+	return slices.Concat(routeoptions.Opened(f.routes, v.Spec.Routes), f.outages(v))
 }
 
 func (f Forecast) outages(v *spec.Service) (out []string) {

@@ -138,6 +138,10 @@ func (p *planner) failure(sv *servicePlan, sp *slotPlan) (t *task, unplaced bool
 			if t.started == 0 || t.ended-t.started <= monitor || crashed(t) && sv.up.blames(sv.v, t) {
 				return t, false
 			}
+		case spec.TaskStarting, spec.TaskRunning:
+			if t.Live() && t.Status.Health == spec.HealthUnhealthy { // nothing would restart it, so it runs on
+				return t, false
+			}
 		case spec.TaskPending:
 			if sp.stale != nil && p.s.fetches.failed(t) {
 				return t, false
@@ -372,6 +376,8 @@ func (p *planner) slot(sv *servicePlan, sp *slotPlan) {
 		}
 		if sp.best.Node == "" {
 			p.place(sv, sp)
+		} else if sv.up.st.Paused() && sp.best.Status.Health == spec.HealthUnhealthy && p.keepsSlot(sp.stale) {
+			p.stop(sp.best, sp.stale.ID)
 		}
 	case sp.stale != nil:
 		for _, t := range sp.drop {
@@ -384,6 +390,9 @@ func (p *planner) slot(sv *servicePlan, sp *slotPlan) {
 		}
 	}
 }
+
+// keepsSlot reports whether an old task, which may be nil, runs and may stay.
+func (p *planner) keepsSlot(old *task) bool { return running(old) && !p.s.leaves(old) }
 
 // replace begins, or goes on, to replace the task of a slot that has no other.
 func (p *planner) replace(sv *servicePlan, sp *slotPlan) {

@@ -49,9 +49,7 @@ func (m *Tasks) Halt(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, r := range runners {
 		wg.Go(func() {
-			m.mu.Lock()
-			signal, grace := r.task.StopWith()
-			m.mu.Unlock()
+			signal, grace := r.stopWith()
 			if err := m.rt.Halt(ctx, r.id, signal, grace); err != nil && !errors.Is(err, runtime.ErrNotFound) {
 				m.log.Warn("can't stop a task before the shutdown", "task", r.name(), "error", err)
 			}

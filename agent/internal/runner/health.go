@@ -16,7 +16,7 @@ import (
 )
 
 // watchHealth runs the health check. A replica that stays unhealthy is given up,
-// as in Swarm, for another to be started; a task of its own is not.
+// as in Swarm, if another is started for it. Any other task runs on.
 func (r *runner) watchHealth(ctx context.Context, replica bool, h spec.HealthCheck) {
 	r.mu.Lock()
 	well := r.fit.ill == noCause
@@ -98,9 +98,10 @@ func (r *runner) checkUnpaused(ctx context.Context, h spec.HealthCheck) error {
 }
 
 func (r *runner) unhealthy(replica bool, err error) {
+	replaced := replica && r.getsSuccessor()
 	r.judge(func(f *fitness) {
 		f.ill = checkCause(cause.Unhealthy, err)
-		if replica {
+		if replaced {
 			f.dead = f.ill
 		}
 	})

@@ -42,9 +42,7 @@ func (r *runner) stop(ctx context.Context, as spec.TaskState, why spec.Cause) er
 	if st, serr := r.programState(ctx); err != nil && ctx.Err() == nil && (serr != nil || st.State == runtime.Running) {
 		r.log.Warn("stopping a task before every node confirmed draining it", "task", r.name(), "error", err)
 	}
-	r.mu.Lock()
-	signal, grace := r.task.StopWith()
-	r.mu.Unlock()
+	signal, grace := r.stopWith()
 	if await := r.cfg.AwaitRequests; await != nil && served {
 		_ = r.whileRuns(ctx, min(grace, DrainTimeout), func(ctx context.Context) error {
 			await(ctx, r.id)

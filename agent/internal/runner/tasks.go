@@ -60,6 +60,8 @@ type Node interface {
 	Blobs(ctx context.Context, ids []string) ([]spec.Blob, error)
 	// TemplateContext is what the templates of a task see.
 	TemplateContext(t spec.Task) (spec.TemplateContext, error)
+	// Service is what the managers said of a service, or nil.
+	Service(id string) *spec.Service
 	// Network is what the managers said of a network.
 	Network(id string) (spec.Network, bool)
 	// Alone tells that no manager has answered for a while, none knows of this end of a

@@ -202,6 +202,8 @@ func (b *bench) Publish() {
 
 func (b *bench) Wired(ctx context.Context, t spec.Task) error { return b.do(ctx, "wired "+t.ID) }
 
+func (b *bench) Service(string) *spec.Service { return nil }
+
 func (b *bench) Served(spec.Task) bool { return b.others }
 
 func (b *bench) Alone(spec.Task, spec.TaskStatus) (time.Duration, bool) {

@@ -53,6 +53,11 @@ func (n *Node) TemplateContext(t spec.Task) (spec.TemplateContext, error) {
 	return spec.TemplateContext{}, fmt.Errorf("can't expand the templates of task %s: this node doesn't know its service", t.Name)
 }
 
+// Service implements runner.Node.
+func (n *Node) Service(id string) *spec.Service {
+	return n.cfg.Assignment().AllServices().Get(id)
+}
+
 // Network implements runner.Node.
 func (n *Node) Network(id string) (spec.Network, bool) {
 	return n.cfg.Assignment().Plane().Network(id)

@@ -187,7 +187,7 @@ func (t *Tracker) look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 	rests := len(resting(s, tasks))
 	there := running+complete+rests+len(absent) == want
 	if (spec.ServiceSpec{Mode: sp.GetMode()}).Job() {
-		now.Busy = running > 0
+		now.Busy = running > 0 || unhealthyStart(tasks) != nil
 		there, want = s.Completed == s.ToComplete, int(s.ToComplete)
 		now.Line = fmt.Sprintf("%s: %d/%d complete, %d running", name, s.Completed, want, running)
 	} else if len(sp.GetAttach()) > 0 {
@@ -227,7 +227,14 @@ func (t *Tracker) look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 		for _, a := range absent {
 			faults = append(faults, &shoalv1.NodeFault{Node: a.GetName(), Message: Reason(a)})
 		}
+		if s.GetRestored() {
+			now.Line = name + ": restored without a run"
+		}
 		return Convergence{Line: now.Line, Done: true, Faults: faults}, nil
+	}
+	if ill := unhealthyStart(tasks); ill != nil && !now.Busy {
+		return now, fmt.Errorf("service %s exists, but task %s runs without connections (%s): %s: see 'shoal svc logs %[1]s'",
+			name, ill.GetName(), restartLimit(sp), oneLine(Reason(ill)))
 	}
 	stopped := func(t *shoalv1.Task) bool { return Ended(t) && t.Desired != spec.DesiredRunning } // its slot begins anew
 	if last := givenUp(slices.DeleteFunc(tasks, stopped), want, sp); last == nil || stale+extra > 0 {

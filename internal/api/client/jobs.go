@@ -101,3 +101,14 @@ func resting(s *shoalv1.Service, tasks []*shoalv1.Task) (waiting []*shoalv1.Task
 	}
 	return waiting
 }
+
+// unhealthyStart returns a task that has never been healthy, and runs on because nothing would restart it, or nil.
+func unhealthyStart(tasks []*shoalv1.Task) *shoalv1.Task {
+	for _, t := range tasks {
+		starting := t.GetDesired() == spec.DesiredRunning && t.GetStatus().GetState() == spec.TaskStarting.String()
+		if starting && t.GetStatus().GetHealth() == spec.HealthUnhealthy {
+			return t
+		}
+	}
+	return nil
+}
