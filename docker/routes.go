@@ -9,7 +9,7 @@ import (
 )
 
 // RoutesLabel is the label of a service by which Docker's clients set its routes, separated by white space.
-const RoutesLabel = "net.shoal.routes"
+const RoutesLabel = spec.LabelRoutes
 
 // LabelRoutes returns the routes that a service's labels ask for.
 func LabelRoutes(labels map[string]string) (routes []spec.Route, _ error) {

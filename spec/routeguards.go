@@ -8,6 +8,9 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
 )
 
+// LabelRoutes is the label of a service by which Docker's clients set its routes, separated by white space.
+const LabelRoutes = "net.shoal.routes"
+
 // Values of the option without, beside the names of the options that are guards.
 const (
 	// GuardHTTPS is the guard of a route that serves nothing without TLS.

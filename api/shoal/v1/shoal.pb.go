@@ -12098,7 +12098,6 @@ type RemoveServiceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The names of ready nodes that haven't confirmed in time that they dropped the service's names, virtual IPs and ports.
 	Behind        []string `protobuf:"bytes,1,rep,name=behind,proto3" json:"behind,omitempty"`
-	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12136,13 +12135,6 @@ func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
 func (x *RemoveServiceResponse) GetBehind() []string {
 	if x != nil {
 		return x.Behind
-	}
-	return nil
-}
-
-func (x *RemoveServiceResponse) GetWarnings() []string {
-	if x != nil {
-		return x.Warnings
 	}
 	return nil
 }
@@ -30264,10 +30256,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x14ListServicesResponse\x12-\n" +
 	"\bservices\x18\x01 \x03(\v2\x11.shoal.v1.ServiceR\bservices\"(\n" +
 	"\x14RemoveServiceRequest\x12\x10\n" +
-	"\x03ref\x18\x01 \x01(\tR\x03ref\"K\n" +
+	"\x03ref\x18\x01 \x01(\tR\x03ref\"/\n" +
 	"\x15RemoveServiceResponse\x12\x16\n" +
-	"\x06behind\x18\x01 \x03(\tR\x06behind\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x80\x02\n" +
+	"\x06behind\x18\x01 \x03(\tR\x06behind\"\x80\x02\n" +
 	"\x11CreateTaskRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12&\n" +

@@ -40,6 +40,8 @@ func hide(m protoreflect.Message, see See, own func(proto.Message) bool) {
 		switch {
 		case seeOf(f) < see:
 			m.Clear(f)
+		case f.IsMap() && f.MapKey().Kind() == protoreflect.StringKind && f.MapValue().Kind() == protoreflect.StringKind:
+			hideRouteOptions(v.Map())
 		case f.Kind() == protoreflect.StringKind && !f.IsList():
 			m.Set(f, protoreflect.ValueOfString(oldtext.WithoutOutput(v.String())))
 		default:

@@ -28,7 +28,7 @@ func MayRemoveImage(r *shoalv1.ImageRights, image string) error {
 	if err := MayName(r, image); err != nil {
 		return err
 	}
-	if other := otherOwner(r, image); other != "" {
+	if other := OtherOwner(r, image); other != "" {
 		return Refusal("image %s belongs to stack %s: only its owner may remove it", image, other)
 	}
 	return nil
@@ -44,14 +44,11 @@ func MayUseImage(r *shoalv1.ImageRights, image string) error {
 	if _, ok := ref.(reference.Digested); ok {
 		return Refusal("image %s: only admins may name an image by a digest: give it a name and a tag", name)
 	}
-	if slices.ContainsFunc(r.GetGranted(), func(pattern string) bool {
-		return slices.ContainsFunc([]string{name, reference.FamiliarName(ref), ref.String(), ref.Name()},
-			func(form string) bool { return spec.MatchPattern(pattern, form) })
-	}) {
+	if ImageGranted(r, ref) {
 		return nil
 	}
 	hint := "an admin can grant image=" + reference.FamiliarName(ref)
-	if other := otherOwner(r, image); other != "" {
+	if other := OtherOwner(r, image); other != "" {
 		return Refusal("image %s belongs to stack %s: %s", name, other, hint)
 	}
 	if ImageStack(image, r.GetStacks()) == "" {
@@ -61,8 +58,16 @@ func MayUseImage(r *shoalv1.ImageRights, image string) error {
 	return nil
 }
 
-// otherOwner returns the stack of somebody else that an image belongs to, or "".
-func otherOwner(r *shoalv1.ImageRights, image string) string {
+// ImageGranted reports whether a grant covers an image's name and tag.
+func ImageGranted(r *shoalv1.ImageRights, ref reference.Named) bool {
+	forms := []string{reference.FamiliarString(ref), reference.FamiliarName(ref), ref.String(), ref.Name()}
+	return slices.ContainsFunc(r.GetGranted(), func(pattern string) bool {
+		return slices.ContainsFunc(forms, func(form string) bool { return spec.MatchPattern(pattern, form) })
+	})
+}
+
+// OtherOwner returns the stack of somebody else that an image belongs to, or "".
+func OtherOwner(r *shoalv1.ImageRights, image string) string {
 	other := ImageStack(image, r.GetOtherStacks())
 	if len(other) < len(ImageStack(image, r.GetStacks())) || (spec.User{Stacks: r.GetStacks()}).Deploys(other) {
 		return ""

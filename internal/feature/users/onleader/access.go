@@ -113,7 +113,7 @@ func (s *Users) run(
 		a.Once = once.Begin(st, a.Actor, procedure, h, request)
 		a.Proposed = a.Once.Repeats()
 		if a.User, err = admit(st, a, procedure); err == nil && restricted(a.User, procedure) && !a.Once.Repeats() {
-			scope := rights.Of(st, a.User)
+			scope := rights.Of(st, a.User).Knowing(s.lists)
 			err = leader.AsError(scope.Check(request))
 			a.Private, a.Entry.Stack = scope.Private(), cmp.Or(a.Entry.Stack, stackOfNew(request)) // Check adds labels
 		}
@@ -193,7 +193,7 @@ func (s *Users) Authorize(ctx context.Context, r *shoalv1.AuthorizeRequest) (*sh
 			return
 		}
 		if resp.Role = a.User.Role; restricted(a.User, r.Procedure) {
-			scope := rights.Of(st, a.User)
+			scope := rights.Of(st, a.User).Knowing(s.lists)
 			err = leader.AsError(scope.CheckOnNode(request))
 			if _, loads := request.(*shoalv1.ImageLoadRequest); loads {
 				resp.Images = scope.Images()

@@ -64,7 +64,7 @@ func (s *Users) MayChange(
 	if u.Role != spec.RoleDeploy {
 		return nil, nil, nil
 	}
-	scope := rights.Of(st, u)
+	scope := rights.Of(st, u).Knowing(s.lists)
 	err := leader.AsError(scope.CheckChange(ch))
 	if connect.CodeOf(err) == connect.CodePermissionDenied {
 		s.RecordRefusal(ctx, st, ch, err)

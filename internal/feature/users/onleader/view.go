@@ -7,11 +7,13 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Lists are the calls that a read-only API may see.
+// Lists are the calls that a read-only API may see, and the images of the nodes.
 type Lists interface {
+	rights.Held
 	ListServices(context.Context, *shoalv1.ListServicesRequest) (*shoalv1.ListServicesResponse, error)
 	ListTasks(context.Context, *shoalv1.ListTasksRequest) (*shoalv1.ListTasksResponse, error)
 	ListNetworks(context.Context, *shoalv1.ListNetworksRequest) (*shoalv1.ListNetworksResponse, error)

@@ -13,12 +13,7 @@ import (
 
 // Images returns which names the user may give to images.
 func (s *Scope) Images() *shoalv1.ImageRights {
-	r := &shoalv1.ImageRights{Stacks: s.user.Stacks, OtherStacks: s.others}
-	for _, g := range s.grants {
-		if g.Kind == spec.GrantImage {
-			r.Granted = append(r.Granted, g.Value)
-		}
-	}
+	r := &shoalv1.ImageRights{Stacks: s.user.Stacks, OtherStacks: s.others, Granted: s.grantedImages()}
 	for _, image := range s.foreignImages() {
 		name, _, _ := strings.Cut(image, "@")
 		if ref, err := reference.ParseDockerRef(name); err == nil && access.MayUseImage(r, name) == nil {
@@ -26,6 +21,15 @@ func (s *Scope) Images() *shoalv1.ImageRights {
 		}
 	}
 	return r
+}
+
+func (s *Scope) grantedImages() (patterns []string) {
+	for _, g := range s.grants {
+		if g.Kind == spec.GrantImage {
+			patterns = append(patterns, g.Value)
+		}
+	}
+	return patterns
 }
 
 // foreignImages returns the images of all that the user can't change. It leaves out the user's own that other teams

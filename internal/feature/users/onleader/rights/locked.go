@@ -34,7 +34,7 @@ func (s *Scope) locked(v *spec.Service) bool {
 
 // exceeds reports whether a stored spec has more than the user could give it.
 func (s *Scope) exceeds(sp *spec.ServiceSpec) bool {
-	plain := Scope{st: s.st, user: s.user, grants: s.grants, others: s.others, plain: true}
+	plain := Scope{st: s.st, user: s.user, grants: s.grants, others: s.others, images: s.images, plain: true}
 	asked := api.ServiceSpec(*sp)
 	if c := asked.GetTask().GetContainer(); c != nil {
 		c.Pull = ""

@@ -52,7 +52,7 @@ func (s *Scope) CheckOnNode(request any) (err error) {
 	case *shoalv1.ImagePullRequest:
 		return s.mayPull(r.Image)
 	case *shoalv1.ImageTagRequest:
-		return access.MayName(s.Images(), r.Name)
+		return s.mayTag(r)
 	case *shoalv1.ImageRemoveRequest:
 		if mayBeDigest.MatchString(r.Image) {
 			return access.Refusal("user %s may remove an image only by its name and tag", s.user.Name)

@@ -300,7 +300,7 @@ func TestRulesOfImages(t *testing.T) {
 		askNode("another tag doesn't", pull("blog/theirs:2")).
 		askNode("nor a digest", pull("shop/of-admin:1"+digest)).
 		askNode("nor a name that is none", pull("Not Valid")).
-		create("only a spec that always pulls is checked", image("blog/theirs")).
+		create("a spec can't run the image of another stack", image("blog/theirs")).
 		askNode("each saved image is checked", &shoalv1.ImageSaveRequest{Images: []string{"blog/theirs", "shop/own"}})
 }
 

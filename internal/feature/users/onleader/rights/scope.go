@@ -25,13 +25,15 @@ type Scope struct {
 	locks map[string]bool // see locked; by the IDs of services
 	plain bool            // no service counts as locked, because the scope is finding that out
 
+	images *imageUse
+
 	private  []state.Private
 	warnings []string
 }
 
 // Of returns a user's scope. It is valid while the state doesn't change.
 func Of(st *state.State, u spec.User) *Scope {
-	s := &Scope{st: st, user: u, others: slices.DeleteFunc(st.Stacks(), u.Deploys), locks: map[string]bool{}}
+	s := &Scope{st: st, user: u, others: slices.DeleteFunc(st.Stacks(), u.Deploys), locks: map[string]bool{}, images: &imageUse{}}
 	grants := u.Grants
 	if st.Level() < spec.LevelTeams { // the user gets these when the level rises
 		grants = slices.Concat(grants, st.Data().EarlierGrants(u))

@@ -28,6 +28,9 @@ func (s *Scope) task(t *shoalv1.TaskSpec, service string, runsNothing bool) []er
 	if c.GetImage() == "" && !runsNothing {
 		errs = append(errs, s.needs(spec.GrantHostTask, "", "run a program of the node, without an image"))
 	}
+	if c.GetImage() != "" {
+		errs = append(errs, s.mayRun(c.GetImage()))
+	}
 	if c.GetPull() == spec.PullAlways {
 		errs = append(errs, s.mayPull(c.GetImage()))
 	}

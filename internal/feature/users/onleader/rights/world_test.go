@@ -29,11 +29,13 @@ type world struct {
 // worlds returns a function that makes a world with one node, and the networks proxy, shop_net and blog_net.
 func worlds(t *testing.T) func(grants ...string) *world {
 	golden := goldentest.Open(t)
-	return func(grants ...string) *world {
-		w := &world{t, golden, state.New(), spec.User{ID: "u", Name: "team", Role: spec.RoleDeploy, Stacks: []string{"shop"}, Grants: grants}}
-		w.apply(state.Command{InitCluster: &state.InitCluster{Cluster: state.Cluster{ID: "cluster"}, DefaultNetwork: "id-default", Level: state.Level}})
-		return w.node(spec.Node{Name: "n1"}).network("proxy").network("shop_net").network("blog_net")
-	}
+	return func(grants ...string) *world { return newWorld(t, golden, grants...) }
+}
+
+func newWorld(t *testing.T, golden *goldentest.File, grants ...string) *world {
+	w := &world{t, golden, state.New(), spec.User{ID: "u", Name: "team", Role: spec.RoleDeploy, Stacks: []string{"shop"}, Grants: grants}}
+	w.apply(state.Command{InitCluster: &state.InitCluster{Cluster: state.Cluster{ID: "cluster"}, DefaultNetwork: "id-default", Level: state.Level}})
+	return w.node(spec.Node{Name: "n1"}).network("proxy").network("shop_net").network("blog_net")
 }
 
 func labelsOf(name string) map[string]string {
