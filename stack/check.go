@@ -12,6 +12,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/spec"
@@ -140,6 +141,9 @@ func (p *Plan) steps(now cluster) (steps []*shoalv1.Change, of []int, err error)
 			v := p.services[ch.Name]
 			for _, name := range holders(v.takes) {
 				if s := withoutPorts(holding[name], v.takes); s != nil {
+					if p.level >= levels.V1_2 && movesRoutes(v.takes) {
+						add(&shoalv1.Change{UpdateService: redirecting(holding[name], v.takes)})
+					}
 					add(&shoalv1.Change{UpdateService: s.Spec})
 					holding[name] = s
 				}

@@ -86,7 +86,11 @@ func (c Cluster) toRoute(ctx context.Context, res Result, src end) (*Result, err
 	if err != nil {
 		return nil, err
 	}
-	route, guards, err := q.match(list.GetRoutes())
+	routes := slices.Clone(list.GetRoutes())
+	for _, e := range routing.Closed(api.ToClosedPaths(list.GetClosed())) {
+		routes = append(routes, &shoalv1.RouteInfo{Route: api.Route(e.Route)})
+	}
+	route, guards, err := q.match(routes)
 	if err != nil {
 		return res.no("use a path without them", "the proxy answers 400: %s", err), nil
 	}

@@ -103,6 +103,7 @@ func (s *State) specLevel(sp spec.ServiceSpec) int {
 	sp.OnMissingVolume, sp.StableAddresses, sp.AutoRebalance, sp.SharesFiles = "", "", false, false
 	sp.BackendCheck, sp.BackendConstraints = "", nil
 	sp.Schedule, sp.ScheduleTimezone, sp.ScheduleOverlap, sp.ScheduleMissed, sp.SchedulePaused = "", "", "", "", false
+	sp.Routes = forNodes(sp.Routes)
 	level, _ := NeedOf(sp)
 	if s.level >= levels.Swarm && sp.Task.MountTemplates() {
 		level = max(level, levels.Swarm) // older nodes take templates of bind mounts as they are

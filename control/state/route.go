@@ -27,11 +27,12 @@ type routing struct {
 // host is a name that has routes.
 type host struct {
 	paths   map[string]*service
-	passed  bool           // its only route has passthrough
-	logins  map[string]int // routes by the secrets of their basic auth and client CAs
-	secure  int            // routes with TLS
-	sourced int            // routes that choose the certificate
-	source  spec.Route     // one of these
+	routes  map[string]spec.Route // by path
+	passed  bool                  // its only route has passthrough
+	logins  map[string]int        // routes by the secrets of their basic auth and client CAs
+	secure  int                   // routes with TLS
+	sourced int                   // routes that choose the certificate
+	source  spec.Route            // one of these
 }
 
 // hostChange says that a host's certificate, or its need for one, may have changed at an index.
@@ -52,10 +53,10 @@ func (x *routing) add(v *service, routes []spec.Route) {
 	for _, r := range routes {
 		h := x.hosts[r.Host]
 		if h == nil {
-			h = &host{paths: map[string]*service{}}
+			h = &host{paths: map[string]*service{}, routes: map[string]spec.Route{}}
 			x.hosts[r.Host] = h
 		}
-		h.paths[r.Path] = v
+		h.paths[r.Path], h.routes[r.Path] = v, r
 		x.count(h, r, 1)
 		if r.Source() != "" {
 			h.source, h.sourced = r, h.sourced+1
@@ -105,6 +106,7 @@ func (x *routing) count(h *host, r spec.Route, n int) {
 func (x *routing) remove(routes []spec.Route) {
 	for _, r := range routes {
 		h := x.hosts[r.Host]
+		delete(h.routes, r.Path)
 		if delete(h.paths, r.Path); len(h.paths) == 0 {
 			delete(x.hosts, r.Host)
 		}
@@ -182,6 +184,9 @@ func (s *State) checkRoutes(id string, sp spec.ServiceSpec) error {
 	if err := s.routing.conflict(sp.Routes); err != nil {
 		return fmt.Errorf("service %s: %w", sp.Name, err)
 	}
+	if s.services[id] == nil { // routeMoves checks an update
+		return s.guards().check(sp.Name, nil, sp.Routes, nil)
+	}
 	return nil
 }
 
@@ -196,6 +201,7 @@ func (s *State) reroute(v *service, old, routes []spec.Route) {
 	}
 	s.routing.remove(old)
 	s.routing.add(v, routes)
+	s.guards().close(v.Spec.Name, old, routes)
 	s.changed = s.index
 	for _, name := range slices.Sorted(maps.Keys(before)) {
 		was, is := before[name], s.Host(name)

@@ -56,7 +56,7 @@ func TestOlderNodesServeNoRoutesWithNewerGuards(t *testing.T) {
 	if c.s.RunsProxy(worker) {
 		t.Error("a downgraded node runs the proxy")
 	}
-	c.mustRespecify("shop", routed("a.test:80,compress"))
+	c.mustRespecify("shop", routed("a.test:80,compress,without=reject-encoded"))
 	if !c.s.RunsProxy(worker) {
 		t.Error("without the option, the older node runs no proxy")
 	}

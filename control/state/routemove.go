@@ -23,12 +23,19 @@ type moveEnv interface {
 	renew(v *service)
 	bindService(v *service)
 	hostChanged(name string)
+	guards() routeGuards
 }
 
 // update updates a service, and removes its new routes from other services. Nodes get both changes together, so
 // each route always has a service.
 func (s routeMoves) update(v *service, next spec.ServiceSpec, c *UpdateService) error {
+	if c.Rollback && c.RoutesFrom == nil {
+		return s.change(v, s.guards().rolledBack(v, next), c)
+	}
 	if c.RoutesFrom == nil {
+		if err := s.guards().check(v.Spec.Name, v.Spec.Routes, next.Routes, nil); err != nil {
+			return err
+		}
 		return s.change(v, next, c)
 	}
 	wanted := map[string]bool{}
@@ -45,6 +52,9 @@ func (s routeMoves) update(v *service, next spec.ServiceSpec, c *UpdateService) 
 		if h != v && !slices.Contains(holders, h) && slices.ContainsFunc(h.Spec.Routes, taken) {
 			holders = append(holders, h)
 		}
+	}
+	if err := s.guards().check(v.Spec.Name, v.Spec.Routes, next.Routes, holders); err != nil {
+		return err
 	}
 	// The taker goes first, because only its change can fail. The index lacks the holders' routes meanwhile.
 	kept := make([]spec.ServiceSpec, len(holders))

@@ -15,6 +15,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
+	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -128,6 +129,11 @@ func list(c *cli.Env) *cobra.Command {
 			}
 			if l.IsTable(c) && c.Output != "wide" {
 				converge.WarnOfRoutes(c, resp)
+			}
+			for _, path := range api.ToClosedPaths(resp.GetClosed()) {
+				if l.IsTable(c) {
+					fmt.Fprintln(c.Err, "note:", routing.ClosedText(path))
+				}
 			}
 			return nil
 		},

@@ -143,6 +143,7 @@ func (t *turn) checkReach() {
 	}
 	for node, proxy := range t.now.proxies {
 		t.checkProxy(node, proxy)
+		t.checkGuards(node, proxy)
 	}
 	t.checkEncryption()
 }
@@ -166,7 +167,9 @@ func (t *turn) checkEncryption() {
 func (t *turn) checkProxy(node string, proxy wire.Update) {
 	var got, want []string
 	for _, r := range proxy.Routes {
-		got = append(got, fmt.Sprint(r.Name(), " ", r.Service))
+		if !isClosed(r) {
+			got = append(got, fmt.Sprint(r.Name(), " ", r.Service))
+		}
 	}
 	for name, v := range t.now.services {
 		for _, r := range v.Spec.Routes {

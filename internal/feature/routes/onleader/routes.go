@@ -122,6 +122,9 @@ func (s *Routes) ListRoutes(_ context.Context, req *shoalv1.ListRoutesRequest) (
 			services = st.Services()
 		}
 		resp.Warnings = doorWarnings(st, services)
+		if host+req.GetService() == "" && !req.GetWarningsOnly() {
+			resp.Closed = api.ClosedPaths(st.ProxySettings().Proxy.Closed)
+		}
 		if req.WarningsOnly {
 			if len(resp.Nodes) == 0 && st.HasRoutes() {
 				resp.Warnings = append(resp.Warnings, findings.NoProxy)

@@ -102,8 +102,11 @@ func (hs Hosts[R]) First(name string, ok func(*R) bool) *R {
 }
 
 // longestMatch returns the route with the longest path that matches.
-func (h *host[R]) longestMatch(path string) *R {
-	for n := min(len(path), h.longest); n >= 0; n-- {
+func (h *host[R]) longestMatch(path string) *R { return h.matchUpTo(path, len(path)) }
+
+// matchUpTo is longestMatch among the routes whose paths have so many bytes at most.
+func (h *host[R]) matchUpTo(path string, most int) *R {
+	for n := min(most, h.longest); n >= 0; n-- {
 		if n < len(path) && path[n] != '/' && (len(h.partial) == 0 || !h.partial[n]) {
 			continue
 		}

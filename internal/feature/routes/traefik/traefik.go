@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -100,7 +101,20 @@ func Convert(in Input) Result {
 	c.settleTLS()
 	c.settle()
 	c.collect()
+	c.waive()
 	return c.Result
+}
+
+// waive names the guards that routes lack, because a router of Traefik has only its own middlewares.
+func (c *converter) waive() {
+	var all []routing.Entry
+	for service, routes := range c.Routes {
+		all = append(all, routing.Served(service, routes)...)
+	}
+	waivers := routing.Waivers(all)
+	for service, routes := range c.Routes {
+		c.Routes[service] = routing.Waive(routes, waivers)
+	}
 }
 
 func isTrue(value string) bool {

@@ -18,6 +18,7 @@ type desired struct {
 	runs       bool // the cluster has routes, and the node is one of the proxy's
 	settings   wire.Settings
 	services   map[string]*service // by ID
+	closed     *routes             // of the closed paths; nil: there are none
 	namespaces []string            // of all the node's networks
 	tasks      map[string]bool     // of the services
 	secure     bool                // a route needs a certificate
@@ -67,6 +68,7 @@ func desire(r dataplane.Routing, was *desired) *desired {
 	if was != nil && len(before)+len(d.services) == 0 {
 		return was
 	}
+	d.closed = closedRoutes(r.Assigned.Proxy.Closed, was)
 	d.addAddresses(v)
 	if self := r.Assigned.Node(v.Self); self != nil {
 		node := *self

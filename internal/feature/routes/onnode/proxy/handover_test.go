@@ -27,7 +27,7 @@ func TestSettingsAreHandedOver(t *testing.T) {
 		return makePlan(after, &slots.State{}).config.changes(makePlan(before, &slots.State{}).config)
 	}
 	want(filled.Ignored(func(r spec.Route) any { return served(func(c *cluster) { c.web.Spec.Routes = []spec.Route{r} }) }),
-		"the managers get certificates", "Secret", "Issuer", "Challenge")
+		"the managers get certificates, and judge changes", "Secret", "Issuer", "Challenge", "Without")
 	want(filled.Ignored(func(b spec.Balance) any { return served(func(c *cluster) { c.web.Spec.Balance = b }) }),
 		"they become the replicas' weights", "Weight", "Prefer")
 	want(filled.Ignored(func(p spec.Proxy) any { return served(func(c *cluster) { c.assigned.Proxy = p }) }),

@@ -64,6 +64,9 @@ func makePlan(want *desired, have *slots.State) plan {
 		}
 		c.services[id], c.routes[id] = &out, s.routes
 	}
+	if want.closed != nil {
+		c.services[closedID], c.routes[closedID] = &wire.Service{Name: "(closed)"}, want.closed
+	}
 	p := plan{want: want, have: have, config: c}
 	p.before, p.after = slots.Diff(tables, have)
 	return p
