@@ -63,7 +63,7 @@ func TestWorkerAttaches(t *testing.T) {
 		{others, "may not send requests for node"},
 		{unowned, "needs an ID, an owner"},
 		{&change{}, "no change"},
-		{create("x", on("closed")), "--attachable=false"},
+		{create("x", on("closed")), "not manually attachable"},
 		{create("x", on("host")), "has no addresses"},
 		{create("WEB", on("app")), "service web has the name"},
 		{create("x", on("app", "www")), "service web has the name"},
@@ -74,7 +74,7 @@ func TestWorkerAttaches(t *testing.T) {
 		{&change{Change: &shoalv1.ChangeAttachedRequest_Remove{Remove: theirs.GetTask().GetId()}}, "no such attached"},
 		{&change{Change: &shoalv1.ChangeAttachedRequest_Update{Update: &shoalv1.UpdateTaskRequest{Ref: own}}}, "no such attached"},
 		{&change{Change: &shoalv1.ChangeAttachedRequest_Rename{Rename: &shoalv1.RenameTaskRequest{Ref: box.GetId(), Name: "sql"}}}, "task db has the name"},
-		{&change{Change: &shoalv1.ChangeAttachedRequest_Connect{Connect: &shoalv1.ConnectNetworkRequest{Target: box.GetId(), Network: "closed"}}}, "--attachable=false"},
+		{&change{Change: &shoalv1.ChangeAttachedRequest_Connect{Connect: &shoalv1.ConnectNetworkRequest{Target: box.GetId(), Network: "closed"}}}, "not manually attachable"},
 		{&change{Change: &shoalv1.ChangeAttachedRequest_Disconnect{Disconnect: &shoalv1.DisconnectNetworkRequest{Target: "web", Network: "app"}}}, "no such attached"},
 	} {
 		if c.req.GetNode() == "" {

@@ -65,7 +65,7 @@ func testAttachedBackends(t *testing.T, s site) {
 	}
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal net create --attachable=false closed")
-	s.fails("node2", "--attachable=false", "shoal net conflist closed")
+	s.fails("node2", "not manually attachable", "shoal net conflist closed")
 	s.ok("node1", "shoal run -d --name c --node node1 --network app -- sleep 1000")
 	s.whoami("db", 1, "--network app --allow-from shop")
 	attach := func(name, node, iface string) container {

@@ -104,7 +104,7 @@ func (d *deployment) prepare(ctx context.Context) (err error) {
 			_, err = d.c.Control.UpdateNode(ctx, &shoalv1.UpdateNodeRequest{Ref: ch.Name, SetLabels: d.labels[ch.Name].Labels})
 		case "network":
 			if ch.Action == Update {
-				err = d.encryptNetwork(ctx, ch.Name)
+				err = d.updateNetwork(ctx, ch, networks[ch.Name])
 			} else {
 				err = d.makeNetwork(ctx, networks[ch.Name])
 			}

@@ -15,8 +15,8 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// network plans for a network of the files. Networks can't be changed, except to turn encryption on, so one that
-// exists must be as the files say.
+// network plans for a network of the files. One that exists must be as the files say, apart from encryption, which can
+// be turned on, and attachable.
 func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 	ch, err := p.existing("network", n.Name, is != nil, is.GetLabels())
 	if is != nil && p.settings.Import {
@@ -45,7 +45,11 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 		return ch, fmt.Errorf("network %s: %w", n.Name, err)
 	}
 	if encrypts(is, want) {
-		ch.Action, ch.Fields = Update, []string{"encrypted: false -> true"}
+		ch.Action, ch.Fields = Update, []string{encryptedField}
+	}
+	if p.changesAttachable(n, is) {
+		ch.Action, ch.Fields = Update, append(ch.Fields, attachableField(n.Attachable))
+		want.Unattachable = is.GetUnattachable() // no difference is left
 	}
 	return ch, p.keepNetwork(n, is, want)
 }

@@ -13,7 +13,7 @@ import (
 // This file tells what a node may ask for its attached containers (docs/reference/trust.md). The leader
 // checks it before it proposes a change.
 
-// Attachable returns a network by ref, if a node may attach containers to it.
+// Attachable returns a network by ref, if it can have the attached containers of a node. It doesn't judge the node's rights.
 func (s *State) Attachable(node, ref string) (spec.Network, error) {
 	w, err := s.network(ref)
 	switch {
@@ -26,8 +26,6 @@ func (s *State) Attachable(node, ref string) (spec.Network, error) {
 	case w.OnLAN():
 		return spec.Network{}, failf(ErrInvalid, "containers of other programs can't be attached to network %s: "+
 			"use their runtime's own driver %s", w.Name, w.Driver)
-	case w.Unattachable && s.RoleOf(node) != spec.RoleManager:
-		return spec.Network{}, failf(ErrInvalid, "network %s was created with --attachable=false, and node %s is a worker: run the container on a manager, or use another network", w.Name, s.nodeName(node))
 	}
 	return w.Network, nil
 }
@@ -105,24 +103,30 @@ func (s *State) CheckAttachedName(node, network, name string, t spec.TaskSpec) (
 			continue
 		}
 		served = s.selects(v.Spec, node, t)
-		// A manager's containers may share a service's alias, as single tasks do.
-		if served || worker || !hasName(v.AliasesOn(network), name) {
+		// A manager's containers may share a service's alias, as single tasks do. Two projects each have their own short names.
+		apart := spec.IsShortName(name, v.Names.Stack) && spec.IsShortName(name, t.Labels[spec.LabelProject])
+		shares := hasName(v.AliasesOn(network), name) && (apart || !worker)
+		if served || !shares {
 			return served, failf(ErrExists, "service %s has the name %s on network %s: choose another", v.Spec.Name, name, w.Name)
 		}
 	}
 	if !worker {
 		return false, nil
 	}
-	if strings.Contains(name, ".") {
-		return false, failf(ErrExists, "name %s could hide a host outside of the cluster, so only containers on managers can have it: use a name without dots", name)
-	}
+	short := spec.IsShortName(name, t.Labels[spec.LabelProject])
 	for _, o := range s.tasks {
+		if o.Service != "" && short {
+			continue // its service was judged above
+		}
 		if o.answersTo(network, name) && !w.hidesNames(o.ByWorker) && (t.Owner.Foreign() || o.Docker == "") {
 			return false, failf(ErrExists, "task %s has the name %s on network %s: choose another", o.Name, name, w.Name)
 		}
 	}
 	return false, nil
 }
+
+// Taken returns an error that is an ErrExists, and has only the given text.
+func Taken(format string, args ...any) error { return failf(ErrExists, format, args...) }
 
 // answersTo reports whether a task of Shoal's own has a name on a network.
 func (t *task) answersTo(network, name string) bool {

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 
@@ -45,7 +46,7 @@ func (s *State) setAttachable(w *network, on bool) {
 // guestsOf returns the sorted names of the running containers that workers have put on a network.
 func (s *State) guestsOf(network string) (names []string) {
 	for t := range s.EachSingleTask() {
-		if IsGuest(t, s.RoleOf(t.Node), network) {
+		if t.IsGuest(s.RoleOf(t.Node), network) {
 			names = append(names, t.Name)
 		}
 	}
@@ -53,9 +54,13 @@ func (s *State) guestsOf(network string) (names []string) {
 	return names
 }
 
-// IsGuest reports whether a task is a running container that a worker has put on a network. role is that of its node.
-func IsGuest(t *spec.Task, role, network string) bool {
-	on := slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool { return a.Network == network && a.Leaving == 0 })
-	ofWorker := role == spec.RoleWorker && (t.ByWorker || t.Spec.Owner.Foreign())
-	return on && ofWorker && t.Live()
+// keepGuests makes the networks attachable on which workers' containers run, so that these can start again.
+func keepGuests(s *State) {
+	for _, id := range slices.Sorted(maps.Keys(s.networks)) {
+		w := s.networks[id]
+		unasked := w.Driver == spec.DriverOverlay && !w.Unattachable && !w.Attachable()
+		if unasked && len(s.guestsOf(id)) > 0 {
+			s.setAttachable(w, true)
+		}
+	}
 }

@@ -102,6 +102,7 @@ func (n *Node) PublishStatus() { n.cfg.Reports.Wake() }
 func (n *Node) say() {
 	if n.cfg.Tasks.Whole() {
 		endpoints := n.cfg.Tasks.Endpoints()
+		confine(endpoints, n.cfg.Assignment(), n.cfg.Self().Role)
 		if n.cfg.Annotate != nil {
 			endpoints = n.cfg.Annotate(endpoints)
 		}

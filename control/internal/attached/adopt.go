@@ -7,6 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
@@ -69,9 +72,9 @@ func adoption(st *state.State, r *shoalv1.AdoptRequest) (commands []state.Comman
 		}
 		return err
 	}
-	// What a worker brings keeps its names. One that the cluster has already then counts only on the worker.
-	engines := st.Level() >= levels.Engines
-	worker := engines && st.RoleOf(r.Node) != spec.RoleManager
+	// What a worker brings is like what it creates: its names count only on the worker.
+	o, engines := ownerOf(st, r.Node), st.Level() >= levels.Engines
+	byWorker := engines && o.worker
 	own := map[string]bool{} // the networks by ID, and whether each has kept its subnets
 	for _, wire := range r.Networks {
 		n, err := api.ToNetwork(wire)
@@ -84,21 +87,28 @@ func adoption(st *state.State, r *shoalv1.AdoptRequest) (commands []state.Comman
 			return nil, leader.Invalid(fmt.Errorf("network %s is for the LAN, and can't come along: remove it with its containers, "+
 				"and create it again in the cluster", n.Name))
 		}
-		_, free := st.Network(n.Name)
-		n.Driver, n.ByWorker = spec.DriverBridge, worker && !errors.Is(free, state.ErrNotFound)
+		if err := o.mayCreate(n.Labels); err != nil {
+			return nil, refusedFor("network "+n.Name, err)
+		}
+		n.Driver, n.ByWorker = spec.DriverBridge, byWorker
 		c := &state.CreateNetwork{Network: n, Engine: r.Node}
 		if !engines {
 			c.Network.Asked, c.Engine = nil, ""
 		} else if n.Asked != nil && st.Level() < levels.BareSubnets {
 			n.Asked.BareSubnets = nil
 		}
-		if own[n.ID] = try(state.Command{CreateNetwork: c}) == nil; own[n.ID] {
+		fits := !byWorker || o.hasRoomFor(c.Network) == nil
+		own[n.ID] = fits && try(state.Command{CreateNetwork: c}) == nil
+		if own[n.ID] {
 			continue
 		}
 		for _, p := range n.Subnets {
 			c.IPv6 = c.IPv6 || p.Addr().Is6()
 		}
 		c.Network.Subnets, c.Network.Gateways, c.Network.IPRanges, c.Network.Reserved = nil, nil, nil, nil
+		if err := o.hasRoomFor(c.Network); err != nil && byWorker {
+			return nil, err
+		}
 		if err := try(state.Command{CreateNetwork: c}); err != nil {
 			return nil, err
 		}
@@ -116,26 +126,35 @@ func adoption(st *state.State, r *shoalv1.AdoptRequest) (commands []state.Comman
 				return nil, leader.Invalid(fmt.Errorf("container %s: the container of its --%s is gone: remove %[1]s", c.Name, ns.Kind))
 			}
 		}
-		_, free := st.Task(c.Name)
-		c.ByWorker = worker && !errors.Is(free, state.ErrNotFound)
-		if err = try(state.Command{CreateTask: c}); worker && errors.Is(err, state.ErrExists) { // a service has the name
-			c.ByWorker = true
-			err = try(state.Command{CreateTask: c})
+		c.ByWorker = byWorker
+		if err := o.admit(c); err != nil {
+			return nil, refusedFor("container "+c.Name, err)
 		}
-		if err != nil {
+		if err := try(state.Command{CreateTask: c}); err != nil {
 			return nil, err
 		}
+	}
+	if n := len(r.Tasks); n > 0 && byWorker {
+		return commands, o.hasRoom(r.Tasks[n-1].GetId(), proto.Size(r.Tasks[n-1]))
 	}
 	return commands, nil
 }
 
-// adopted returns the command for a container. It gets nothing of the cluster that an attached container doesn't.
+// refusedFor returns a refusal that names its object.
+func refusedFor(object string, err error) error {
+	if refusal, ok := errors.AsType[*connect.Error](err); ok {
+		return connect.NewError(refusal.Code(), fmt.Errorf("%s: %s", object, refusal.Message()))
+	}
+	return fmt.Errorf("%s: %w", object, err)
+}
+
+// adopted returns the command for a container.
 func adopted(wire *shoalv1.Task, node string, own map[string]bool) (*state.CreateTask, error) {
 	t, err := api.ToTask(wire)
 	if err != nil {
 		return nil, err
 	}
-	if t.Spec.Image == "" || t.Spec.Owner.Foreign() || len(t.Spec.Secrets)+len(t.Spec.Configs) > 0 {
+	if !isContainer(t.Spec) || len(t.Spec.Secrets)+len(t.Spec.Configs) > 0 {
 		return nil, errors.New("only containers without secrets and configs can be taken over")
 	}
 	t.Spec.Pull = spec.PullNever // the node has its image

@@ -44,6 +44,9 @@ func TestAdoptTakesAllOrNothing(t *testing.T) {
 		{"an overlay of another node", worker, func(h *holdings) { h.bridge.Driver, h.bridge.Node, h.task.Node = spec.DriverOverlay, other, other }, allowed},
 		{"a secret", worker, func(h *holdings) { h.task.Spec.Secrets = key }, invalid(noBlobs)},
 		{"a config", worker, func(h *holdings) { h.task.Spec.Configs = key }, invalid(noBlobs)},
+		{"the read-only socket", worker, func(h *holdings) { h.task.Spec.API = spec.APIReadOnly }, forbidden("container c: the label")},
+		{"the read-only socket", manager, func(h *holdings) { h.task.Spec.API = spec.APIReadOnly }, allowed},
+		{"a stack's bridge", worker, func(h *holdings) { h.bridge.Labels = map[string]string{spec.LabelStack: "shop"} }, forbidden("to a stack")},
 		{"a process", worker, func(h *holdings) { h.task.Spec = spec.TaskSpec{Command: []string{"x"}} }, invalid(noBlobs)},
 		{"another program's container", worker, func(h *holdings) { h.task.Spec.Owner = toOwner(cni("c")) }, invalid(noBlobs)},
 		{"a network on the LAN", worker, func(h *holdings) { h.bridge.Driver = spec.DriverMacvlan }, invalid("is for the LAN")},
@@ -76,9 +79,12 @@ func TestAdoptedContainerGetsNoOtherNetwork(t *testing.T) {
 		change func(*holdings)
 		want   string // network, aliases, whether the address stays, whether it is fixed
 	}{
-		"its bridge":       {func(*holdings) {}, "old [db] true false"},
-		"a fixed address":  {func(h *holdings) { h.task.Attachments[0].Fixed = true }, "old [db] true true"},
-		"a subnet in use":  {clashing, "old [db] false false"},
+		"its bridge":      {func(*holdings) {}, "old [db] true false"},
+		"a fixed address": {func(h *holdings) { h.task.Attachments[0].Fixed = true }, "old [db] true true"},
+		"a subnet in use": {clashing, "old [db] false false"},
+		"half of the pool": {func(h *holdings) {
+			h.bridge.Subnets, h.task.Attachments[0].Addrs = prefixes("10.0.128.0/17"), []netip.Addr{netip.MustParseAddr("10.0.200.9")}
+		}, "old [db] false false"},
 		"a closed network": {to(idOf("closed")), "default [] false false"},
 		"the LAN":          {to("lan"), "default [] false false"},
 		"the host":         {func(h *holdings) { h.task.Attachments = []spec.Attachment{{Network: spec.HostNetwork}} }, "host [] true false"},
@@ -98,19 +104,16 @@ func TestAdoptedContainerGetsNoOtherNetwork(t *testing.T) {
 	}
 }
 
-// TestAdoptedNamesHideNothing: a name that the cluster has already counts only on the worker that brings it.
+// TestAdoptedNamesHideNothing: a name counts only on the worker that brings it.
 func TestAdoptedNamesHideNothing(t *testing.T) {
-	for _, k := range []struct {
-		bridge, task string
-		local        bool
-	}{{"old", "c", false}, {"app", "job", true}, {"closed", "proxy", true}} {
+	for _, k := range []struct{ bridge, task string }{{"old", "pay.example.test"}, {"app", "job"}, {"closed", "proxy"}} {
 		inCluster(t, func(c *cluster) {
 			c.addTask("job", other, nil)
 			c.addService(spec.ServiceSpec{Name: "proxy", Task: program()})
 			h := newHoldings()
 			h.bridge.Name, h.task.Name, h.task.Attachments[0].Network = k.bridge, k.task, spec.DefaultNetwork
 			ask(c, allowed, c.Adopt, h.request(worker))
-			if n, _ := c.st.Network(h.bridge.ID); n.ByWorker != k.local || c.task(h.task.ID).ByWorker != k.local {
+			if n, _ := c.st.Network(h.bridge.ID); !n.ByWorker || !c.task(h.task.ID).ByWorker {
 				c.t.Errorf("%+v: got %+v and %+v", k, n, c.task(h.task.ID))
 			}
 		})

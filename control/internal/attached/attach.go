@@ -155,7 +155,7 @@ func (c *attachChange) create(st *state.State, r *shoalv1.CreateTaskRequest) (*s
 
 // attachment checks a network that a container with a name asks for.
 func (c *attachChange) attachment(st *state.State, r *shoalv1.NetworkAttachment, name string, ts spec.TaskSpec) (spec.NetworkAttachment, error) {
-	n, err := st.Attachable(c.node, r.GetNetwork())
+	n, err := ownerOf(st, c.node).attachable(r.GetNetwork())
 	at := spec.NetworkAttachment{Network: n.ID, Iface: r.GetIface(), MAC: r.GetMac()}
 	if err != nil {
 		return at, err
@@ -167,7 +167,7 @@ func (c *attachChange) attachment(st *state.State, r *shoalv1.NetworkAttachment,
 	if err = errors.Join(err, at.ValidateLink()); err != nil {
 		return at, leader.Invalid(err)
 	}
-	if _, err := st.CheckAttachedName(c.node, n.ID, name, ts); err != nil {
+	if _, err := ownerOf(st, c.node).mayHaveName(ts, n.ID, name); err != nil {
 		return at, err
 	}
 	if at.Aliases = c.aliases(st, n.ID, r.GetAliases(), ts); len(c.refused) > 0 {
@@ -186,7 +186,7 @@ func (c *attachChange) aliases(st *state.State, network string, wanted []string,
 	for _, name := range wanted {
 		served, err := false, spec.ValidateNewName("alias", name)
 		if err == nil {
-			served, err = st.CheckAttachedName(c.node, network, name, ts)
+			served, err = ownerOf(st, c.node).mayHaveName(ts, network, name)
 		}
 		if err == nil {
 			out = append(out, name)
@@ -223,7 +223,7 @@ func (c *attachChange) rename(st *state.State, r *shoalv1.RenameTaskRequest) (*s
 		return nil, leader.Invalid(err)
 	}
 	for _, a := range t.Attachments {
-		if _, err := st.CheckAttachedName(c.node, a.Network, r.GetName(), t.Spec); err != nil {
+		if _, err := ownerOf(st, c.node).mayHaveName(t.Spec, a.Network, r.GetName()); err != nil {
 			return nil, err
 		}
 	}

@@ -77,9 +77,10 @@ func TestAttach(t *testing.T) {
 		{"with the most ports", worker, ports(maxPorts), allowed},
 		{"with too many ports", worker, ports(maxPorts + 1), invalid("1025 published ports")},
 
-		{"on a closed network", worker, joining("closed"), invalid("--attachable=false")},
+		{"on a network of a stack file", worker, joining("posted"), forbidden("not manually attachable")},
+		{"on one that is attachable", worker, joining("posted-open"), allowed},
+		{"on a closed network", worker, joining("closed"), forbidden("not manually attachable")},
 		{"on a closed network", manager, joining("closed"), allowed},
-		{"on a network of Docker's API", worker, joining("posted"), allowed},
 		{"on the LAN", manager, joining("lan"), invalid("their runtime's own driver")},
 		{"on its bridge", worker, joining("mine"), allowed},
 		{"on another node's bridge", worker, joining("theirs"), invalid("bridge on node other")},
@@ -191,13 +192,13 @@ func TestAttachedGainsNoNameAndNoNetwork(t *testing.T) {
 			want   answer
 		}{
 			{nil, invalid("has no change")},
-			{&shoalv1.ConnectNetworkRequest{Target: id, Network: "closed"}, invalid("--attachable=false")},
-			{&shoalv1.ConnectNetworkRequest{Target: id, Network: "posted", Aliases: []string{"example.com"}}, invalid("could hide a host")},
+			{&shoalv1.ConnectNetworkRequest{Target: id, Network: "closed"}, forbidden("not manually attachable")},
+			{&shoalv1.ConnectNetworkRequest{Target: id, Network: "posted-open", Aliases: []string{"example.com"}}, invalid("could hide a host")},
 			{&shoalv1.RenameTaskRequest{Ref: id, Name: "a b"}, invalid("a b")},
 			{&shoalv1.RenameTaskRequest{Ref: id, Name: "www"}, taken("service web has the name")},
 			{&shoalv1.UpdateTaskRequest{Ref: id}, invalid("owner ID")},
 			{&shoalv1.UpdateTaskRequest{Ref: id, Attached: &shoalv1.Attached{Id: "c", Dns: []string{"ten"}}}, invalid("ten")},
-			{&shoalv1.DisconnectNetworkRequest{Target: id, Network: idOf("posted")}, missing("network of container c")},
+			{&shoalv1.DisconnectNetworkRequest{Target: id, Network: idOf("posted-open")}, missing("network of container c")},
 			{&shoalv1.DisconnectNetworkRequest{Target: id, Network: idOf("app")}, allowed},
 			{&shoalv1.DisconnectNetworkRequest{Target: id, Network: idOf("app")}, missing("network of container c")},
 		} {

@@ -1,6 +1,7 @@
 package attached
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -31,12 +32,14 @@ func (s *Containers) readUntil(ctx context.Context, limit time.Duration, look fu
 	for {
 		changed, done := s.h.Changed(), false
 		var took time.Duration
-		err := s.h.Answer(func(st *state.State) (err error) {
+		var failed error
+		err := s.h.Answer(func(st *state.State) error {
 			began := time.Now()
-			done, err = look(st)
+			done, failed = look(st)
 			took = time.Since(began)
-			return err
+			return nil
 		})
+		err = cmp.Or(err, leader.AsError(failed))
 		if err != nil || done || !sleep.For(ctx, min(awaitShare*took, awaitTask)) {
 			return err
 		}
@@ -54,14 +57,14 @@ func (s *Containers) ListAttachable(ctx context.Context, r *shoalv1.ListAttachab
 	var nets []spec.Network
 	err := s.readUntil(ctx, awaitNetworks, func(st *state.State) (bool, error) {
 		if r.GetRef() != "" {
-			n, err := st.Attachable(r.GetNode(), r.GetRef())
+			n, err := ownerOf(st, r.GetNode()).attachable(r.GetRef())
 			nets = []spec.Network{n}
 			return true, err
 		}
 		nets = nets[:0]
 		var ids []byte
 		for _, n := range st.Networks() {
-			if _, err := st.Attachable(r.GetNode(), n.ID); err == nil {
+			if _, err := ownerOf(st, r.GetNode()).attachable(n.ID); err == nil {
 				nets, ids = append(nets, n), append(ids, n.ID...)
 			}
 		}
@@ -114,14 +117,14 @@ func (s *Containers) OfferAddress(_ context.Context, r *shoalv1.OfferAddressRequ
 	if err != nil {
 		return nil, leader.Invalid(fmt.Errorf("subnet: %w", err))
 	}
-	err = s.h.Answer(func(st *state.State) error {
-		n, err := st.Attachable(r.GetNode(), r.GetNetwork())
+	err = s.judge(r.GetNode(), func(o owner) error {
+		n, err := o.attachable(r.GetNetwork())
 		if err != nil {
 			return err
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		addr, err := st.FreeAddress(n.ID, subnet, s.offered[subnet])
+		addr, err := o.st.FreeAddress(n.ID, subnet, s.offered[subnet])
 		if addr.IsValid() {
 			if s.offered == nil {
 				s.offered = map[netip.Prefix]netip.Addr{}

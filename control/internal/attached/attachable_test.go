@@ -17,10 +17,10 @@ func TestListAttachable(t *testing.T) {
 			node, ref, names string
 			want             answer
 		}{
-			{worker, "", "app default mine posted posted-open", allowed},
+			{worker, "", "app default mine posted-open", allowed},
 			{manager, "", "app closed default posted posted-open", allowed},
 			{worker, "app", "app", allowed},
-			{worker, "closed", "", invalid("--attachable=false")},
+			{worker, "closed", "", forbidden("not manually attachable")},
 		} {
 			var names []string
 			for _, n := range ask(c, k.want, c.ListAttachable, &shoalv1.ListAttachableRequest{Node: k.node, Ref: k.ref}).GetNetworks() {
@@ -77,8 +77,8 @@ func TestListsWaitForNews(t *testing.T) {
 			took   time.Duration
 			length int
 		}{
-			{networks, create(spec.Network{ID: "hidden", Name: "hidden", Unattachable: true}), awaitNetworks, 5},
-			{networks, create(spec.Network{ID: "open", Name: "open"}), soon, 6},
+			{networks, create(spec.Network{ID: "hidden", Name: "hidden", Unattachable: true}), awaitNetworks, 4},
+			{networks, create(spec.Network{ID: "open", Name: "open"}), soon, 5},
 			{tasks, create(spec.Network{ID: "more", Name: "more"}), awaitTask, 1},
 			{tasks, state.Command{RenameTask: &state.RenameTask{Ref: task.ID, Name: "new"}}, soon, 1},
 		} {
@@ -101,7 +101,7 @@ func TestOfferAddress(t *testing.T) {
 			{other, "app", "10.0.8.0/24", "10.0.8.253", allowed},
 			{worker, "app", "ten", "", invalid("subnet")},
 			{worker, "app", "10.0.9.0/24", "", invalid("has no subnet")},
-			{worker, "closed", "10.0.9.0/24", "", invalid("--attachable=false")},
+			{worker, "closed", "10.0.9.0/24", "", forbidden("not manually attachable")},
 			{manager, "closed", "10.0.9.0/24", "10.0.9.254", allowed},
 			{worker, "app", "10.0.8.0/24", "10.0.8.252", allowed},
 		} {

@@ -12,17 +12,21 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// owner has the rights of a node over the containers and bridge networks of its Docker socket (docs/reference/trust.md).
+// owner is a node that asks for its own containers and bridge networks. rights.go has what it may ask for.
 type owner struct {
 	st     *state.State
 	node   string // ID
 	worker bool
 }
 
+func ownerOf(st *state.State, node string) owner {
+	return owner{st, node, st.RoleOf(node) != spec.RoleManager}
+}
+
 // judge calls fn with the rights of a node, and returns its error as one of the API.
 func (s *Containers) judge(node string, fn func(owner) error) (refused error) {
 	if err := s.h.Answer(func(st *state.State) error {
-		refused = fn(owner{st, node, st.RoleOf(node) != spec.RoleManager})
+		refused = fn(ownerOf(st, node))
 		return nil
 	}); err != nil {
 		return err
@@ -69,38 +73,21 @@ func (o owner) network(ref string) (spec.Network, error) {
 		return n, err
 	case n.Node != "" && n.Node != o.node:
 		return spec.Network{}, &state.NotFoundError{Kind: "network", Ref: ref}
-	case !o.worker:
-		return n, nil
-	case n.OnLAN() || n.ConfigOnly():
-		return spec.Network{}, denied("network %s is for the LAN, where only managers put containers: %s", n.Name, o.onManager())
-	case n.Unattachable || n.Node == "" && n.Asked != nil && !n.Asked.Attachable:
-		return spec.Network{}, denied("network %s not manually attachable: create it with --attachable, or run the container on a manager", n.Name)
+	}
+	if err := o.mayUse(n, spec.TaskSpec{}); err != nil {
+		return spec.Network{}, err
 	}
 	return n, nil
 }
 
-// mayJoin returns the ID of a network, if a container of the node may be on it with some names.
-func (o owner) mayJoin(ref string, byWorker bool, names []string) (string, error) {
-	n, err := o.network(ref)
+// attachable returns a network to which the node may attach containers of other programs.
+func (o owner) attachable(ref string) (spec.Network, error) {
+	n, err := o.st.Attachable(o.node, ref)
 	if err == nil {
-		err = o.mayHaveNames(n, byWorker, names)
+		err = o.mayUse(n, spec.TaskSpec{Owner: spec.Owner{Kind: spec.OwnerCNI}})
 	}
-	return n.ID, err
-}
-
-// mayHaveNames refuses names with which a container would get the clients of services, of Shoal's own tasks, or of hosts
-// outside. Names that only its own node answers are the node's affair.
-func (o owner) mayHaveNames(n spec.Network, byWorker bool, names []string) error {
-	if len(names) > maxAliases+1 {
-		return leader.Invalid(fmt.Errorf("%d aliases on one network: use %d at most", len(names)-1, maxAliases))
+	if err != nil {
+		return spec.Network{}, err
 	}
-	if !n.Wired() || n.Node != "" || byWorker && n.Name == spec.DefaultNetwork {
-		return nil
-	}
-	for _, name := range names {
-		if _, err := o.st.CheckAttachedName(o.node, n.ID, name, spec.TaskSpec{}); err != nil {
-			return denied("%w", err)
-		}
-	}
-	return nil
+	return n, nil
 }

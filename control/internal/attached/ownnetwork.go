@@ -1,6 +1,7 @@
 package attached
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,8 +77,6 @@ func (s *Containers) createBridge(ctx context.Context, node string, r *shoalv1.C
 		return nil, leader.Invalid(errors.New("a node creates only bridge networks for itself"))
 	case proto.Size(r) > spec.MaxDocker:
 		return nil, leader.Invalid(fmt.Errorf("network %.80s has more than %d bytes of settings: leave some out", r.GetName(), spec.MaxDocker))
-	case spec.StackOf(r.GetLabels()) != "":
-		return nil, denied("a worker can't give a network to a stack: omit the labels %s and %s", spec.LabelStack, spec.LabelOwner)
 	}
 	r.Node, r.Engine = node, node
 	c, err := s.networks.Creation(r, spec.DerivedID(node+"/"+r.GetId()))
@@ -86,7 +85,7 @@ func (s *Containers) createBridge(ctx context.Context, node string, r *shoalv1.C
 	}
 	if err := s.judge(node, func(o owner) error {
 		c.Network.ByWorker = o.worker
-		return o.hasRoomFor(c.Network)
+		return cmp.Or(o.mayCreate(r.GetLabels()), o.hasRoomFor(c.Network))
 	}); err != nil {
 		return nil, err
 	}

@@ -88,13 +88,8 @@ func (o owner) creation(r *shoalv1.CreateTaskRequest) (*state.CreateTask, error)
 	if c.Name == "" {
 		c.Name = "task-" + c.ID[:6]
 	}
-	switch {
-	case ts.Image == "" || c.Docker == "" || r.GetId() == "" || ts.Owner.Foreign():
+	if !isContainer(ts) || c.Docker == "" || r.GetId() == "" {
 		return nil, leader.Invalid(errors.New("a node creates only containers of Docker's API for itself"))
-	case len(ts.Secrets)+len(ts.Configs) > 0:
-		return nil, denied("a worker can't give a container secrets or configs: %s", o.onManager())
-	case ts.API != "":
-		return nil, denied("the label %s shows the whole cluster, so a worker can't give it to a container: %s", spec.LabelAPI, o.onManager())
 	}
 	if ts.NetworkOf != "" {
 		if _, err := o.task(ts.NetworkOf); err != nil {
@@ -106,13 +101,14 @@ func (o owner) creation(r *shoalv1.CreateTaskRequest) (*state.CreateTask, error)
 			return nil, err
 		}
 	}
-	for i, a := range nets {
-		if nets[i].Network, err = o.mayJoin(a.Network, c.ByWorker, append([]string{c.Name}, a.Aliases...)); err != nil {
-			return nil, err
-		}
+	if err := o.admit(c); err != nil {
+		return nil, err
 	}
 	return c, o.hasRoom(c.ID, proto.Size(r))
 }
+
+// isContainer reports whether a task is one that Shoal runs from an image.
+func isContainer(t spec.TaskSpec) bool { return t.Image != "" && !t.Owner.Foreign() }
 
 // hasRoom refuses a further container of some bytes beyond the limits.
 func (o owner) hasRoom(id string, bytes int) error {
@@ -141,32 +137,14 @@ func (o owner) mayChange(r *shoalv1.ChangeOwnTaskRequest) error {
 		return denied("task %s wasn't created at Docker's socket, so a worker can't change it: run this on a manager", t.Name)
 	}
 	if c := r.GetConnect(); c != nil {
-		c.Network, err = o.mayJoin(c.GetNetwork(), t.ByWorker, append([]string{t.Name}, c.GetAliases()...))
+		c.Network, err = o.mayJoin(t, c.GetNetwork(), c.GetAliases())
 	}
 	if rename := r.GetRename(); rename != nil {
 		for _, a := range t.Attachments {
 			if n, gone := o.st.Network(a.Network); gone == nil && err == nil {
-				err = o.mayHaveNames(n, t.ByWorker, []string{rename.GetName()})
+				err = o.mayHaveNames(t, n, []string{rename.GetName()})
 			}
 		}
 	}
 	return err
-}
-
-// mayStart refuses a start that would give a worker what it doesn't have now: secrets, configs, or a network to
-// which it can't attach containers.
-func (o owner) mayStart(t spec.Task) error {
-	if !o.worker || t.Live() {
-		return nil
-	}
-	if len(t.Spec.Secrets)+len(t.Spec.Configs) > 0 {
-		return denied("task %s has secrets or configs, so a worker can't start it: start it on a manager", t.Name)
-	}
-	for _, a := range t.Attachments {
-		if n, err := o.st.Network(a.Network); err == nil && n.Unattachable {
-			return denied("task %s is on network %s, which isn't attachable, so a worker can't start it: "+
-				"start it on a manager", t.Name, n.Name)
-		}
-	}
-	return nil
 }

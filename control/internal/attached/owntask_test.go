@@ -170,10 +170,13 @@ func TestStartOwnTask(t *testing.T) {
 	closed := func(t made) { t.Networks = append(t.Networks, on("closed")...) }
 	each(t, []row[made]{
 		{"a plain task", worker, nil, allowed},
-		{"with a secret", worker, secret, forbidden("has secrets or configs")},
+		{"with a secret", worker, secret, forbidden("secrets or configs")},
 		{"with a secret", manager, secret, allowed},
-		{"with a config", worker, func(t made) { t.Spec.Configs = key }, forbidden("has secrets or configs")},
-		{"on a closed network", worker, closed, forbidden("network closed, which isn't attachable")},
+		{"with a config", worker, func(t made) { t.Spec.Configs = key }, forbidden("secrets or configs")},
+		{"on a closed network", worker, closed, forbidden("not manually attachable")},
+		{"on a network of a stack file", worker, func(t made) { t.Networks = on("posted") }, forbidden("not manually attachable")},
+		{"with the read-only socket", worker, func(t made) { t.Spec.API = spec.APIReadOnly }, forbidden("shows the whole cluster")},
+		{"with the name of a host", worker, func(t made) { t.Name = "pay.example.test" }, forbidden("could hide a host")},
 		{"on a closed network", manager, closed, allowed},
 		{"that runs with both already", worker, func(t made) { secret(t); closed(t); t.Later = false }, allowed},
 	}, func(c *cluster, row row[made]) {

@@ -101,7 +101,7 @@ func netCreate(c *cli.Env) *cobra.Command {
 	_ = cmd.RegisterFlagCompletionFunc("policy", cobra.FixedCompletions([]string{spec.PolicyAllow, spec.PolicyDeny}, cobra.ShellCompDirectiveNoFileComp))
 	f.StringArrayVarP(&opts, "opt", "o", nil, "driver option: encrypted (encrypt the traffic between nodes), multicast (carry multicast and broadcast), multicast-rate=PACKETS (that each task may send in a second; default: 10000), mtu=BYTES (default: the underlay's MTU minus the VXLAN overhead), icc=false (tasks can't reach each other), parent=DEVICE (of macvlan and ipvlan; default: the device in the subnet), or slaac (on the LAN: IPv6 from its router, beside any --subnet)")
 	f.StringArrayVar(&lbls, "label", nil, "set a label, KEY=VALUE (repeatable)")
-	f.BoolVar(&attachable, "attachable", true, "let workers attach containers of Docker, podman and nerdctl; with --attachable=false only managers can")
+	f.BoolVar(&attachable, "attachable", true, "let workers put containers on the network; with --attachable=false only managers can")
 	_ = cmd.RegisterFlagCompletionFunc("driver", cobra.FixedCompletions(drivers, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("node", c.Complete(c.NodeNames))
 	return cmd

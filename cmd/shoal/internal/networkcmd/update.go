@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/spec"
@@ -15,16 +16,22 @@ import (
 
 func netUpdate(c *cli.Env) *cobra.Command {
 	var opts []string
-	var detach bool
+	var attachable, detach bool
 	var wait time.Duration
-	cmd := &cobra.Command{Use: "update NETWORK", Short: "Turn encryption on for a network", Args: cli.Exactly(1),
+	cmd := &cobra.Command{Use: "update NETWORK", Short: "Turn encryption on for a network, or change who may join it", Args: cli.Exactly(1),
 		Long: `Update turns encryption on for an overlay network. Its tasks and connections continue. The
 command returns when all nodes send the network's packets encrypted, and refuse others.
-Until a node sends that way, --opt encrypted=false cancels the change.`,
-		Example:           "  shoal net update --opt encrypted app\n  shoal net update --opt encrypted=false app",
+Until a node sends that way, --opt encrypted=false cancels the change.
+
+--attachable opens the network to the containers of workers. --attachable=false closes it, once
+none of them runs there.`,
+		Example:           "  shoal net update --opt encrypted app\n  shoal net update --attachable app",
 		ValidArgsFunction: c.Complete(c.NetworkNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			on, err := encryptedOption(opts)
+			if len(opts) == 0 && !cmd.Flags().Changed("attachable") {
+				err = cli.ErrNoChange
+			}
 			if err == nil && wait <= 0 {
 				err = fmt.Errorf("--timeout %s: use a positive duration, or --detach", wait)
 			}
@@ -33,6 +40,15 @@ Until a node sends that way, --opt encrypted=false cancels the change.`,
 			}
 			if _, _, err := c.Networks(cmd.Context(), args[0]); err != nil { // names the network if args[0] begins its ID
 				return err
+			}
+			if cmd.Flags().Changed("attachable") {
+				_, err = c.Control().UpdateNetwork(cmd.Context(), &shoalv1.UpdateNetworkRequest{Ref: args[0], Attachable: attachable})
+			}
+			if err != nil {
+				return err
+			} else if len(opts) == 0 {
+				fmt.Fprintln(c.Out, args[0])
+				return nil
 			}
 			id, err := c.API().EncryptNetwork(cmd.Context(), args[0], !on)
 			if err != nil {
@@ -52,6 +68,7 @@ Until a node sends that way, --opt encrypted=false cancels the change.`,
 		}}
 	f := cmd.Flags()
 	f.StringArrayVarP(&opts, "opt", "o", nil, "driver option: encrypted (encrypt the traffic between nodes)")
+	f.BoolVar(&attachable, "attachable", false, "let workers put containers on the network")
 	f.BoolVarP(&detach, "detach", "d", false, "return immediately instead of waiting for the nodes")
 	f.DurationVar(&wait, "timeout", client.EncryptWait, "how long to wait")
 	return cmd
@@ -59,9 +76,6 @@ Until a node sends that way, --opt encrypted=false cancels the change.`,
 
 // encryptedOption returns what the values of --opt say. No other option can be changed.
 func encryptedOption(opts []string) (on bool, err error) {
-	if len(opts) == 0 {
-		return false, cli.ErrNoChange
-	}
 	for _, o := range opts {
 		key, value, _ := strings.Cut(o, "=")
 		if key != spec.OptEncrypted {

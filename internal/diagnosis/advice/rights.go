@@ -1,0 +1,4 @@
+package advice
+
+// For what a worker may do.
+var OpenNetwork = define("open-network", "net update --attachable %s")
