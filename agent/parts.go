@@ -82,7 +82,7 @@ func (m *member) list() partlist.List {
 		m.paths.CheckOwn,
 		m.encryption,
 		m.keys,
-		checks.PlainNames,
+		checks.PlainPorts,
 		checks.Subnets(cfg.HostRoutes),
 		m.paths.CheckMTU,
 		m.paths.CheckCards,

@@ -58,6 +58,8 @@ type upstreams struct {
 	beside    *Asker    // whose Beside is asked first; nil: none
 	otherwise *mdns.Msg // the answer if that fails and there are no servers
 	empty     *mdns.Msg // the Zone's answer, if it has the name but not the record
+
+	undescribed bool // nobody is asked: the query waits for the asker's project
 }
 
 // key identifies them in the cache: others may know other names.

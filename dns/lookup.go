@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	mdns "github.com/miekg/dns"
-
-	"github.com/shoalnet/shoal/spec"
 )
 
 // Domain is the cluster's own.
@@ -26,8 +24,11 @@ const gatewayName = "gateway"
 // it is given to a Server.
 type Asker struct {
 	Task     string   // ID
-	Service  string   // ID, if the task is a replica; it prefers the names of that service's stack
+	Service  string   // ID, if the task is a replica; it has the short names of that service's stack
+	Project  string   // its Compose project, if it is a container of one
 	Networks []string // IDs, in the order of its interfaces
+	// Undescribed: the task's runtime hasn't told its labels yet, so it may have a Project.
+	Undescribed bool
 	// NoForward: the task has no way out, so none of its questions leaves the
 	// node by way of the node's own resolvers.
 	NoForward bool
@@ -68,32 +69,15 @@ type target struct {
 // find returns what a name (lower case, without the last dot) stands for, and
 // whether it exists at all: a service without a replica does, and has none.
 //
-// The asker's own stack goes first. Of several networks that know the name, the first
-// that has something to show is taken, in the order of the asker's interfaces. The
-// targets may be in buf, which must be empty and may be nil.
+// The targets may be in buf, which must be empty and may be nil.
 func (z *Zone) find(a *Asker, name string, buf []target) (targets []target, exists bool) {
 	if to, ok := a.Links[name]; ok {
 		name = lower(to)
 	}
 	name, own := cutDomain(name)
-	who := z.sideOf(a, name)
-	who.bare = true
-	for _, who.onlyOwn = range [...]bool{true, false} {
-		for _, id := range a.Networks {
-			if z.networks[id] == nil || who.onlyOwn && !who.prefers {
-				continue
-			}
-			t, ok := z.on(buf, who, id, name, "")
-			if len(t) > 0 {
-				return t, true
-			}
-			exists = exists || ok
-		}
-		if exists {
-			return nil, true
-		}
+	if targets, exists = z.anywhere(buf, z.sideOf(a, name), name, ""); exists {
+		return targets, true
 	}
-	who.bare = false
 	// The name may be qualified: NAME.NETWORK, NAME.NODE, NAME.NODE.NETWORK.
 	// Names may hold dots themselves, so each is tried.
 	for i := len(name) - 1; i > 0; i-- {
@@ -103,21 +87,23 @@ func (z *Zone) find(a *Asker, name string, buf []target) (targets []target, exis
 		base, by := name[:i], name[i+1:]
 		for _, id := range a.Networks {
 			n := z.networks[id]
-			if n == nil {
+			if n == nil || n.name != by {
 				continue
 			}
-			var t []target
-			var ok bool
-			if n.name == by {
-				if t, ok = z.on(buf, z.sideOf(a, base), id, base, ""); !ok {
-					t, ok = z.onNode(buf, who, id, base)
-				}
-				if !ok && own && base == gatewayName {
-					t, ok = []target{{gatewayName, id, n.gateways}}, true
-				}
-			} else if node, known := z.nodes[by]; known {
-				t, ok = z.on(buf, z.sideOf(a, base), id, base, node)
+			t, ok := z.on(buf, z.sideOf(a, base), id, base, "")
+			if !ok {
+				t, ok = z.onNode(buf, a, id, base)
 			}
+			if !ok && own && base == gatewayName {
+				t, ok = []target{{gatewayName, id, n.gateways}}, true
+			}
+			if len(t) > 0 {
+				return t, true
+			}
+			exists = exists || ok
+		}
+		if node, known := z.nodes[by]; known {
+			t, ok := z.anywhere(buf, z.sideOf(a, base), base, node)
 			if len(t) > 0 {
 				return t, true
 			}
@@ -135,122 +121,18 @@ func (z *Zone) find(a *Asker, name string, buf []target) (targets []target, exis
 }
 
 // onNode is on for NAME.NODE.
-func (z *Zone) onNode(buf []target, who side, network, name string) ([]target, bool) {
+func (z *Zone) onNode(buf []target, a *Asker, network, name string) ([]target, bool) {
 	for i := len(name) - 1; i > 0; i-- {
 		if name[i] != '.' {
 			continue
 		}
 		if node, ok := z.nodes[name[i+1:]]; ok {
-			if t, ok := z.on(buf, who, network, name[:i], node); ok {
+			if t, ok := z.on(buf, z.sideOf(a, name[:i]), network, name[:i], node); ok {
 				return t, true
 			}
 		}
 	}
 	return nil, false
-}
-
-// named appends the replicas that a service's name stands for; with a node, what is
-// there, with a slot, that one. Those that run and listen nowhere, as workers do,
-// count only where no other is.
-func (u *unit) named(out []target, network, node string, slot int) []target {
-	had := len(out)
-	for _, state := range [...]spec.EndpointState{spec.EndpointActive, spec.EndpointIdle} {
-		for _, e := range u.eps {
-			if e.state == state && (node == "" || e.node == node) && (slot == 0 || e.slot == slot) {
-				out = append(out, target{e.name, network, e.addrs})
-			}
-		}
-		if len(out) > had {
-			break
-		}
-	}
-	return out
-}
-
-// on returns what an unqualified name stands for on one network; with a node,
-// only what is there.
-func (z *Zone) on(buf []target, who side, network, name, node string) ([]target, bool) {
-	claims, _ := z.names.get(nameKey{network, name})
-	claims = z.servicesFirst(who, network, name, who.sees(z.nearest(who, network, name, node != "", claims), name))
-	if len(claims) == 0 && who.onlyOwn {
-		return nil, false
-	} else if len(claims) == 0 {
-		return z.slot(buf, network, name, node)
-	}
-	strong := slices.ContainsFunc(claims, func(c claim) bool { return c.kind != claimWeak })
-	out := buf
-	var starting []target
-	here := node == ""
-	for _, c := range claims {
-		if c.kind == claimWeak && strong {
-			continue
-		}
-		switch c.kind {
-		case claimService, claimReplicas:
-			if c.kind == claimService && node == "" && len(c.unit.vips) > 0 {
-				out = append(out, target{c.unit.name, network, c.unit.answers})
-				continue
-			}
-			here = true // a service is on every node, with or without a replica
-			out = c.unit.named(out, network, node, 0)
-		default:
-			if node != "" && c.ep.node != node {
-				continue
-			}
-			here = true
-			t := target{c.ep.name, network, c.ep.addrs}
-			// A task's own name is its address for as long as it has one. An
-			// alias chooses among those that take new connections.
-			switch {
-			case c.kind != claimAlias || c.ep.state == spec.EndpointActive:
-				out = append(out, t)
-			case c.ep.state == spec.EndpointStarting || c.ep.state == spec.EndpointIdle:
-				starting = append(starting, t)
-			}
-		}
-	}
-	if len(out) == 0 {
-		out = starting
-	}
-	return z.trusted(network, out), here
-}
-
-// slot is on for NAME.N, the replica in slot N.
-func (z *Zone) slot(buf []target, network, name, node string) ([]target, bool) {
-	i := strings.LastIndexByte(name, '.')
-	if i < 1 {
-		return nil, false
-	}
-	n, err := strconv.Atoi(name[i+1:])
-	if err != nil || n < 1 || name[i+1] == '0' || name[i+1] == '+' {
-		return nil, false
-	}
-	claims, _ := z.names.get(nameKey{network, name[:i]})
-	out := buf
-	for _, c := range claims {
-		if c.kind != claimService || c.unit.name != name[:i] {
-			continue
-		}
-		// Of a replica and the one that follows it, the one that runs.
-		out = c.unit.named(out, network, node, n)
-	}
-	return out, len(out) > 0
-}
-
-// trusted leaves out what is on nodes that are suspected to be dead, unless
-// nothing else is there.
-func (z *Zone) trusted(network string, in []target) []target {
-	if len(z.suspect) == 0 || len(in) < 2 {
-		return in
-	}
-	out := slices.DeleteFunc(slices.Clone(in), func(t target) bool {
-		c, ok := z.addrs.get(addrKey{network, t.addrs[0]})
-		return ok && c.ep != nil && z.suspect[c.ep.node]
-	})
-	if len(out) == 0 {
-		return in
-	}
-	return out
 }
 
 // below tells whether a name that does not exist would be part of one that does:

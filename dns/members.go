@@ -2,7 +2,6 @@ package dns
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/shoalnet/shoal/spec"
@@ -18,61 +17,52 @@ func (z *Zone) members(a *Asker, name string, buf []target) (_ []target, exists 
 	if !ok {
 		return nil, false
 	}
-	for _, onlyOwn := range [...]bool{true, false} {
-		for _, id := range a.Networks {
-			n := z.networks[id]
-			if n == nil {
-				continue
-			}
-			base := strings.TrimSuffix(name, "."+n.name)
-			service, slot := cutSlot(base)
-			for _, try := range [...]struct {
-				name string
-				slot int
-			}{{name, 0}, {base, 0}, {service, slot}} {
-				who := z.sideOf(a, try.name)
-				if who.onlyOwn = onlyOwn; onlyOwn && !who.prefers {
-					continue
-				}
-				out, found := z.membersOn(buf, who, id, try.name, try.slot)
-				if len(out) > 0 {
-					return out, true
-				}
-				exists = exists || found
-			}
-		}
-		if exists {
-			break
-		}
+	who := z.sideOf(a, name)
+	if out, found := z.best(buf, who, func(network string) match { return z.membersOn(who, network, name) }); found {
+		return out, true
 	}
-	return nil, exists
-}
-
-// cutSlot splits NAME.SLOT. The slot is 0 if the name doesn't end in one.
-func cutSlot(name string) (string, int) {
-	i := strings.LastIndexByte(name, '.')
-	if n, err := strconv.Atoi(name[i+1:]); err == nil && i > 0 && n > 0 && strconv.Itoa(n) == name[i+1:] {
-		return name[:i], n
-	}
-	return name, 0
-}
-
-// membersOn appends the replicas of the services with a name on one network; with a slot, only that one. A replica
-// that drains is left out if its slot has another.
-func (z *Zone) membersOn(out []target, who side, network, name string, slot int) (_ []target, exists bool) {
-	claims, _ := z.names.get(nameKey{network, name})
-	for _, c := range who.sees(claims, name) {
-		if c.kind != claimService {
+	for _, id := range a.Networks {
+		n := z.networks[id]
+		if n == nil {
 			continue
 		}
-		exists = true
+		if base, qualified := strings.CutSuffix(name, "."+n.name); qualified {
+			if out, found := z.targets(buf, z.membersOn(who, id, base)); found {
+				return out, true
+			}
+		}
+	}
+	return nil, false
+}
+
+// membersOn returns the match of NAME or NAME.SLOT among the services on one network.
+func (z *Zone) membersOn(who side, network, name string) match {
+	m, n := match{network: network, rank: rankHidden, members: true}, z.networks[network]
+	if n == nil {
+		return m
+	}
+	services := func(name string) ([]claim, rank) {
+		claims, _ := z.names.get(nameKey{network, name})
+		return who.sees(without(claims, func(c claim) bool { return c.kind != claimService }), n, name)
+	}
+	m.claims, m.rank = services(name)
+	if service, slot := cutSlot(name); slot != 0 && m.rank == rankHidden {
+		m.claims, m.rank = services(service)
+		m.slot = slot
+	}
+	return m
+}
+
+// allReplicas appends the replicas of the match's services. A replica that drains is left out if its slot has another.
+func (m match) allReplicas(out []target) []target {
+	for _, c := range m.claims {
 		for _, e := range c.unit.eps {
 			successor := func(o *endpoint) bool { return o.slot == e.slot && o.state != spec.EndpointDraining }
 			replaced := e.slot != 0 && e.state == spec.EndpointDraining && slices.ContainsFunc(c.unit.eps, successor)
-			if !replaced && (slot == 0 || e.slot == slot) {
-				out = append(out, target{e.name, network, e.addrs})
+			if !replaced && e.isAt("", m.slot) {
+				out = append(out, target{e.name, m.network, e.addrs})
 			}
 		}
 	}
-	return out, exists
+	return out
 }

@@ -163,7 +163,7 @@ func TestRulesOfNames(t *testing.T) {
 	}
 	const names = "db db.app db.n1 cache cache.app cache.n1 kept tasks.kept empty own tasks.own own.n1.app blog_own.1 members.db members.cache members.kept members.own members.empty"
 	teams("shop_web")
-	rule("a replica prefers its stack's names, but for those that it has kept", names)
+	rule("a replica has only its stack's short names", names)
 	teams("blog_db")
 	rule("only its stack sees a private name", names)
 	teams("plain")

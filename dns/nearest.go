@@ -25,13 +25,8 @@ func (z *Zone) nearest(who side, network, name string, qualified bool, claims []
 		hidden = func(c claim) bool {
 			return ofWorker(c) && !here(c) && c.kind == claimWeak && strings.Contains(name, ".")
 		}
-	case slices.ContainsFunc(claims, claim.ofService):
-		hidden = ofWorker
 	case !qualified && slices.ContainsFunc(claims, func(c claim) bool { return c.kind == claimTask && here(c) }):
 		hidden = func(c claim) bool { return !here(c) && (ofWorker(c) || c.kind == claimTask) }
 	}
-	if !slices.ContainsFunc(claims, hidden) {
-		return claims
-	}
-	return slices.DeleteFunc(slices.Clone(claims), hidden)
+	return without(claims, hidden)
 }

@@ -40,7 +40,7 @@ func (z *Zone) quick(a *Asker, in []byte, s *scratch) []byte {
 		return nil
 	}
 	name, off := s.question(in)
-	if name == nil || off+4 > len(in) {
+	if name == nil || off+4 > len(in) || a.Undescribed {
 		return nil
 	}
 	qtype := binary.BigEndian.Uint16(in[off:])

@@ -433,6 +433,9 @@ func (s *Server) answer(a *Asker, req *mdns.Msg, rcode int) (*mdns.Msg, *upstrea
 func (s *Server) lookUp(a *Asker, req *mdns.Msg) (*mdns.Msg, *upstreams) {
 	q := req.Question[0]
 	name := strings.TrimSuffix(lower(q.Name), ".")
+	if a.Undescribed && s.zone.Load().dependsOnProject(a, name) {
+		return nil, &upstreams{undescribed: true}
+	}
 	m := reply(req)
 	m.Authoritative = true
 	if z := s.zone.Load(); z.answer(a, name, q, m) {

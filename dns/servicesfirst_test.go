@@ -8,7 +8,7 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-func TestServicesGoBeforeWorkersContainers(t *testing.T) {
+func TestServicesGoBeforeContainers(t *testing.T) {
 	service := func(name, network, vip string, aliases ...string) spec.Service {
 		return spec.Service{
 			ID: name, Spec: spec.ServiceSpec{Name: name, Networks: []spec.NetworkAttachment{{Network: network, Aliases: aliases}}},
@@ -44,14 +44,14 @@ func TestServicesGoBeforeWorkersContainers(t *testing.T) {
 		{"replica", "m", "open private", "", "host-rival", "10.0.2.100"},
 		{"replica", "w", "open private", "", "cache", "10.0.2.100"},
 		{"id-stranger", "w2", "open private", "", "cache", "10.0.2.100"},
+		{"id-friend", "w", "open private", "", "cache", "10.0.2.100"},
+		{"replica", "m", "open private", "", "mail", "10.0.2.100"},
 
 		// These mean the container.
 		{"replica", "m", "open private", "", "alone", "10.0.1.1"},
 		{"replica", "m", "open private", "", "cache.open", "10.0.1.1"},
 		{"replica", "m", "open", "", "cache", "10.0.1.1"},
-		{"id-friend", "w", "open private", "", "cache", "10.0.1.1"},
 		{"id-friend", "w", "open", "db", "db", "10.0.1.1"},
-		{"replica", "m", "open private", "", "mail", "10.0.1.4"},
 	} {
 		a := &Asker{Task: c.task, Node: c.node, Near: []string{c.link}, Networks: strings.Fields(c.networks)}
 		if got := found(z, a, c.name); got != c.want {

@@ -14,6 +14,9 @@ import (
 // has no route to is left out: the task has an address and a route of its own, so its programs
 // would try that one first, and some try no other. Who validates answers gets them whole.
 func (s *Server) outside(ctx context.Context, up *upstreams, req *mdns.Msg) (*mdns.Msg, int) {
+	if up.undescribed {
+		return s.whenDescribed(ctx, up.who, req)
+	}
 	if up.empty != nil {
 		return s.domainRecords(ctx, up, req)
 	}

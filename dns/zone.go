@@ -38,6 +38,18 @@ type network struct {
 	gateways []netip.Addr
 	subnets  []netip.Prefix
 	lan      bool // its other addresses have their names elsewhere
+
+	bridge    bool // it is on one node
+	encrypted bool
+	denies    bool // its policy refuses what no rule allows
+	isolated  bool // its tasks can't reach each other
+}
+
+func newNetwork(n spec.Network) *network {
+	return &network{
+		name: lower(n.Name), gateways: n.Gateways, subnets: n.Subnets, lan: n.OnLAN(), bridge: n.Driver == spec.DriverBridge,
+		encrypted: n.SendsEncrypted(), denies: n.Policy == spec.PolicyDeny, isolated: !n.ICC(),
+	}
 }
 
 // unit is a service on one network with its endpoints there, or a task without
@@ -49,6 +61,7 @@ type unit struct {
 	answers []netip.Addr   // vips, without those of an IP version that no replica or backend has
 	aliases []string       // lower case
 	scope   spec.NameScope // it outlasts the service, whose tasks still ask while they end
+	rules   rules
 	eps     []*endpoint
 }
 
@@ -62,6 +75,7 @@ type endpoint struct {
 	addrs    []netip.Addr
 	state    spec.EndpointState
 	byWorker bool
+	project  string // of Compose
 }
 
 // kind tells how a claim uses its unit.
@@ -81,6 +95,8 @@ type claim struct {
 	unit *unit
 	ep   *endpoint // of claimTask, claimAlias, claimWeak
 	kind kind
+	// short is set of an alias or host name that no other project resolves.
+	short bool
 }
 
 // ZoneOptions are what names need beside the View.
@@ -98,7 +114,7 @@ func NewZone(v *spec.View, o ZoneOptions) *Zone { return emptyZone.Update(v, o) 
 func (z *Zone) Update(v *spec.View, o ZoneOptions) *Zone {
 	out := &Zone{networks: make(map[string]*network, len(v.Networks)), nodes: z.nodeNames(o.Nodes, v.Peers), listed: o.Nodes, services: v.AllServices(), endpoints: v.AllEndpoints()}
 	for _, n := range v.WithLANs() {
-		out.networks[n.ID] = &network{name: lower(n.Name), gateways: n.Gateways, subnets: n.Subnets, lan: n.OnLAN()}
+		out.networks[n.ID] = newNetwork(n)
 	}
 	for _, p := range v.Peers {
 		if p.Liveness == spec.PeerSuspect {
@@ -214,7 +230,7 @@ func (c *unitChange) apply(k unitKey, old *unit) *unit {
 		u.name, u.vips, u.aliases = "", nil, nil
 		if s := c.service; s != nil && s.On(k.network) {
 			u.name, u.vips, u.aliases = lower(s.Spec.Name), s.VIPsOn(k.network), lowerAll(s.AliasesOn(k.network))
-			u.scope = s.Names
+			u.scope, u.rules = s.Names, rulesOf(&s.Spec)
 		}
 	}
 	if len(c.remove)+len(c.add) > 0 {
@@ -239,7 +255,7 @@ func (c *unitChange) apply(k unitKey, old *unit) *unit {
 
 func newEndpoint(e spec.Endpoint) *endpoint {
 	return &endpoint{task: e.Task, name: lower(e.TaskName), hostname: lower(e.Hostname), aliases: lowerAll(e.Aliases),
-		slot: e.Slot, node: e.Node, addrs: e.Addrs, state: e.State, byWorker: e.ByWorker}
+		slot: e.Slot, node: e.Node, addrs: e.Addrs, state: e.State, byWorker: e.ByWorker, project: e.Project}
 }
 
 type edits struct {
@@ -251,46 +267,54 @@ type edits struct {
 // each calls fn with every name that a unit claims, once each.
 func (u *unit) each(fn func(name string, c claim)) {
 	if strings.Contains(u.name, "_") {
-		fn(hyphenKey(u.name), claim{u, nil, claimService})
+		fn(hyphenKey(u.name), claim{unit: u, kind: claimService})
 	}
 	if u.name != "" {
-		fn(u.name, claim{u, nil, claimService})
-		fn("tasks."+u.name, claim{u, nil, claimReplicas})
+		fn(u.name, claim{unit: u, kind: claimService})
+		fn("tasks."+u.name, claim{unit: u, kind: claimReplicas})
 		for i, a := range u.aliases {
 			if a != u.name && !slices.Contains(u.aliases[:i], a) {
-				fn(a, claim{u, nil, claimService})
-				fn("tasks."+a, claim{u, nil, claimReplicas})
+				short := u.isShort(a)
+				fn(a, claim{unit: u, kind: claimService, short: short})
+				fn("tasks."+a, claim{unit: u, kind: claimReplicas, short: short})
 			}
 		}
 	}
 	for _, e := range u.eps {
-		fn(e.name, claim{u, e, claimTask})
+		fn(e.name, claim{unit: u, ep: e, kind: claimTask})
 		if strings.Contains(e.name, "_") {
-			fn(hyphenKey(e.name), claim{u, e, claimTask})
+			fn(hyphenKey(e.name), claim{unit: u, ep: e, kind: claimTask})
 		}
 		if u.key.id == e.task || e.slot == 0 {
 			// Aliases of a replica are its service's, which answers for them. An attached
 			// container has no slot, and keeps its own.
 			for i, a := range e.aliases {
 				if a != e.name && !slices.Contains(e.aliases[:i], a) {
-					fn(a, claim{u, e, claimAlias})
+					fn(a, claim{unit: u, ep: e, kind: claimAlias}.named(a))
 				}
 			}
 		}
-		fn(e.task, claim{u, e, claimWeak})
+		fn(e.task, claim{unit: u, ep: e, kind: claimWeak})
 		if e.hostname != "" && e.hostname != e.name && e.hostname != e.task {
-			fn(e.hostname, claim{u, e, claimWeak})
+			c := claim{unit: u, ep: e, kind: claimWeak}.named(e.hostname)
+			c.short = c.short && e.hasChosenHostname()
+			fn(e.hostname, c)
 		}
 	}
 }
 
+// isShort reports whether an alias of a service is a short name. The service's name in its stack file is one in any case.
+func (u *unit) isShort(alias string) bool {
+	return u.name == lower(u.scope.Stack)+"_"+alias || spec.IsShortName(alias, u.scope.Stack)
+}
+
 func (u *unit) eachAddr(fn func(netip.Addr, claim)) {
 	for _, a := range u.vips {
-		fn(a, claim{u, nil, claimVIP})
+		fn(a, claim{unit: u, kind: claimVIP})
 	}
 	for _, e := range u.eps {
 		for _, a := range e.addrs {
-			fn(a, claim{u, e, claimTask})
+			fn(a, claim{unit: u, ep: e, kind: claimTask})
 		}
 	}
 }
@@ -332,6 +356,9 @@ func (e *edits) withdraw(u *unit) {
 
 // equalServices compares what names depend on.
 func equalServices(a, b *spec.Service) bool {
+	if !slices.Equal(a.Spec.AllowFrom, b.Spec.AllowFrom) || !slices.Equal(a.Spec.AllowTo, b.Spec.AllowTo) {
+		return false
+	}
 	return a.Spec.Name == b.Spec.Name && a.Names.Equal(b.Names) &&
 		slices.EqualFunc(a.VIPs, b.VIPs, func(x, y spec.VIPs) bool {
 			return x.Network == y.Network && slices.Equal(x.Addrs, y.Addrs)

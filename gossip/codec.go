@@ -155,8 +155,21 @@ func appendBlob(b, blob []byte) []byte {
 	return append(b, blob...)
 }
 
-// endpointByWorker is a bit of the flags that end an endpoint.
-const endpointByWorker = 1
+// The bits of an endpoint's flags.
+const (
+	endpointByWorker   = 1
+	endpointHasProject = 2 // the project follows the flags
+)
+
+func endpointFlags(ep spec.Endpoint) (flags byte) {
+	if ep.ByWorker {
+		flags |= endpointByWorker
+	}
+	if ep.Project != "" {
+		flags |= endpointHasProject
+	}
+	return flags
+}
 
 // appendContent encodes an endpoint; of one that is gone only its key.
 func appendContent(b []byte, ep spec.Endpoint, gone bool) []byte {
@@ -178,17 +191,21 @@ func appendContent(b []byte, ep spec.Endpoint, gone bool) []byte {
 	for _, a := range ep.Aliases {
 		b = appendString(b, a)
 	}
-	if ep.Tenure != 0 || len(ep.Groups) > 0 || ep.ByWorker {
+	flags := endpointFlags(ep)
+	if ep.Tenure != 0 || len(ep.Groups) > 0 || flags != 0 {
 		b = binary.AppendUvarint(b, ep.Tenure)
 	}
-	if len(ep.Groups) > 0 || ep.ByWorker {
+	if len(ep.Groups) > 0 || flags != 0 {
 		b = binary.AppendUvarint(b, uint64(len(ep.Groups)))
 		for _, g := range ep.Groups {
 			b = appendAddr(b, g)
 		}
 	}
-	if ep.ByWorker {
-		b = append(b, endpointByWorker)
+	if flags != 0 {
+		b = append(b, flags)
+	}
+	if ep.Project != "" {
+		b = appendString(b, ep.Project)
 	}
 	return b
 }
@@ -498,7 +515,11 @@ func (r *reader) content(gone bool) (ep spec.Endpoint) {
 		}
 	}
 	if len(r.b) > 0 {
-		ep.ByWorker = r.byte()&endpointByWorker != 0
+		flags := r.byte()
+		ep.ByWorker = flags&endpointByWorker != 0
+		if flags&endpointHasProject != 0 {
+			ep.Project = r.string(maxString)
+		}
 	}
 	return ep
 }
@@ -693,7 +714,7 @@ func joinReply(chunks [][]*delta) []*delta {
 
 // encodable tells why an endpoint can't travel.
 func encodable(ep spec.Endpoint) error {
-	for _, s := range []string{ep.Task, ep.Network, ep.TaskName, ep.Hostname, ep.Service} {
+	for _, s := range []string{ep.Task, ep.Network, ep.TaskName, ep.Hostname, ep.Service, ep.Project} {
 		if len(s) > maxString {
 			return fmt.Errorf("endpoint %s: a field is %d bytes long: at most %d are allowed", ep.Key(), len(s), maxString)
 		}

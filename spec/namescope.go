@@ -13,11 +13,11 @@ const LevelTeams = levels.Teams
 
 // NameScope says who resolves a service's names, and which names the service's tasks prefer.
 type NameScope struct {
-	// Stack is the service's. Its tasks prefer the names of that stack.
+	// Stack is the service's. Its tasks have the short names of that stack, and of no other.
 	Stack string `json:"stack,omitempty" level:"16"`
 	// Private are the names that only its own stack resolves.
 	Private []PrivateName `json:"private,omitempty" level:"16"`
-	// Kept are names in lower case that led out of its stack before LevelTeams. They keep that meaning for its tasks.
+	// Kept are names in lower case that lead out of its stack on nodes below levels.V1_2. Newer nodes ignore them.
 	Kept []string `json:"kept,omitempty" level:"16"`
 }
 

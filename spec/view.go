@@ -110,8 +110,10 @@ type Endpoint struct {
 	// Groups are the multicast groups that the task has joined, on a network that carries them. They are sorted.
 	Groups []netip.Addr `json:"groups,omitempty"`
 	// ByWorker is that of the [Task].
-	ByWorker bool   `json:"by_worker,omitempty"`
-	Node     string `json:"-"` // set by the reader, from whose record it is
+	ByWorker bool `json:"by_worker,omitempty"`
+	// Project is that of the [Task].
+	Project string `json:"project,omitempty"`
+	Node    string `json:"-"` // set by the reader, from whose record it is
 }
 
 // Key identifies an endpoint within the cluster.
@@ -121,6 +123,9 @@ func (e Endpoint) Key() string { return e.Task + "/" + e.Network }
 func (e Endpoint) Equal(o Endpoint) bool { return e.State == o.State && e.equalButState(&o) }
 
 func (e *Endpoint) equalButState(o *Endpoint) bool {
+	if e.Project != o.Project {
+		return false
+	}
 	return e.Task == o.Task && e.TaskName == o.TaskName && e.Hostname == o.Hostname && e.Service == o.Service &&
 		e.Slot == o.Slot && e.Network == o.Network && e.Node == o.Node && e.Tenure == o.Tenure && e.ByWorker == o.ByWorker &&
 		slices.Equal(e.Addrs, o.Addrs) && slices.Equal(e.Aliases, o.Aliases) && slices.Equal(e.Groups, o.Groups)

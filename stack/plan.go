@@ -229,17 +229,21 @@ func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 	for _, b := range o.Blobs {
 		add(p.blob(ctx, b, now))
 	}
+	p.keepGuards(now)
 	for i, v := range o.Services {
 		if err := p.plan(ctx, &o.Services[i], now); err != nil {
 			add(Change{Kind: "service", Name: v.Spec.Name}, err)
 		}
 	}
-	errs = append(errs, p.others(ctx, now), p.dependencies(), p.checkVolumes(ctx, now), p.checkRunningValues(now))
+	errs = append(errs, p.others(ctx, now), p.dependencies(), p.checkVolumes(ctx, now), p.checkRunningValues(now),
+		p.checkGuests(ctx, now))
+	if joined(errs...) == nil { // each service has its routes
+		errs = append(errs, p.checkGuards(now))
+	}
 	if err := joined(errs...); err != nil {
 		return p, err
 	}
 	p.warnOfData(now)
-	p.warnOfKeptNames()
 	p.warnOfExternalVolumes(ctx)
 	p.handOver(now)
 	p.arrange()
@@ -489,6 +493,7 @@ func (p *Plan) plan(ctx context.Context, file *Service, now cluster) error {
 		if err != nil {
 			return err
 		}
+		v.want.KeepEncryptedFirst(&was, now.network)
 		v.fields = slices.Concat(now.differences(was, v.want), file.canaryChanges(v.is), v.readingChanges())
 		v.updated = len(v.fields) > 0
 		p.Warnings = append(p.Warnings, resumeWarnings(v.name, &was, &v.want)...)

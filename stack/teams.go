@@ -6,22 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/shoalnet/shoal/spec"
 )
 
 // This file has what a plan must know of the other stacks in a cluster, and of its user's quota.
-
-// warnOfKeptNames names the services for which a short name still leads where it led before an upgrade.
-func (p *Plan) warnOfKeptNames() {
-	for _, v := range p.order {
-		if kept := v.is.GetNames().GetKept(); len(kept) > 0 && v.file != nil {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("for service %s, another stack's name can still hide its own stack's %s, "+
-				"as before the upgrade: use full service names, or remove %[1]s and deploy again", v.name, strings.Join(kept, ", ")))
-		}
-	}
-}
 
 // shrinkFirst changes the plan to update the services that get smaller before the others, if only that makes the
 // managers accept it. The others may need their share of a quota.

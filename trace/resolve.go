@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // resolveUnless asks a task's own name server for a name. It returns nil with skip, or if no name server can be asked:
@@ -46,20 +47,35 @@ func (c Cluster) named(name string, addrs []string) end {
 
 // aliased returns the name of a service or single task that has an alias on a network without the source, or "".
 func (c Cluster) aliased(name string, source *shoalv1.Task) string {
-	has := func(network string, aliases []string) bool {
-		return slices.ContainsFunc(aliases, func(alias string) bool { return strings.EqualFold(alias, name) }) &&
-			!slices.ContainsFunc(source.GetAttachments(), func(a *shoalv1.Attachment) bool { return a.GetNetwork() == network })
+	return c.withAlias(name, func(network, _ string) bool { return !hasNetwork(source, network) })
+}
+
+// shortName returns the full name of a service or container that has a short name on a network of the source, or "".
+func (c Cluster) shortName(name string, source *shoalv1.Task) string {
+	return c.withAlias(name, func(network, project string) bool {
+		return hasNetwork(source, network) && spec.IsShortName(name, project)
+	})
+}
+
+func hasNetwork(t *shoalv1.Task, network string) bool {
+	return slices.ContainsFunc(t.GetAttachments(), func(a *shoalv1.Attachment) bool { return a.GetNetwork() == network })
+}
+
+// withAlias returns the name of a service or single task that has an alias where ok is true, or "".
+func (c Cluster) withAlias(name string, ok func(network, project string) bool) string {
+	has := func(network string, aliases []string, project string) bool {
+		return slices.ContainsFunc(aliases, func(alias string) bool { return strings.EqualFold(alias, name) }) && ok(network, project)
 	}
 	for _, s := range c.Services {
 		for _, a := range s.GetSpec().GetNetworks() {
-			if has(a.GetNetwork(), a.GetAliases()) {
+			if has(a.GetNetwork(), a.GetAliases(), spec.StackOf(s.GetSpec().GetLabels())) {
 				return s.GetSpec().GetName()
 			}
 		}
 	}
 	for _, t := range c.Tasks {
 		for _, a := range t.GetAttachments() {
-			if t.GetService() == "" && has(a.GetNetwork(), a.GetAliases()) {
+			if t.GetService() == "" && has(a.GetNetwork(), a.GetAliases(), t.GetSpec().GetLabels()[spec.LabelProject]) {
 				return t.GetName()
 			}
 		}

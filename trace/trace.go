@@ -375,6 +375,9 @@ func (c Cluster) from(ctx context.Context, res Result, src end, name string, por
 		if r := c.unresolved(ctx, res, src, dst); r != nil {
 			return r, nil
 		}
+	case !ok && answer != nil && c.shortName(name, src.task) != "":
+		return res.no("use the full name "+c.shortName(name, src.task),
+			"%s doesn't resolve: it is a short name in another project, or in several", name), nil
 	case !ok && answer != nil && c.aliased(name, src.task) != "":
 		return res.no("connect it to that network with 'shoal net connect', or add the alias to a network that both share",
 			"%s doesn't resolve: it is an alias of %s only on a network that %s isn't on", name, c.aliased(name, src.task), src.label), nil

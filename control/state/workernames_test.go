@@ -1,7 +1,6 @@
 package state
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/shoalnet/shoal/internal/base/levels"
@@ -42,28 +41,5 @@ func TestServiceTakesNameOfWorkersContainer(t *testing.T) {
 	c.settle()
 	if err := c.started(db.ID, 1).Err; err != nil {
 		t.Errorf("the container can't start again: %v", err)
-	}
-}
-
-func TestWarningsOfWorkersNames(t *testing.T) {
-	c := newCluster(t)
-	n := c.joinAll(2)
-	c.network("open", "")
-	c.network("private", "")
-	c.container("rival", n[1], true, spec.NetworkAttachment{Network: "open", Aliases: []string{"DB"}})
-	c.container("local", n[1], true, spec.NetworkAttachment{Network: spec.DefaultNetwork, Aliases: []string{"db"}})
-	c.service(svcSpec("db", 0, "private", spec.DefaultNetwork))
-	if got := c.s.NameWarnings("db"); got != nil {
-		t.Errorf("without a client on both networks: %q", got)
-	}
-	c.service(svcSpec("app", 0, "open", "private"))
-	c.container("brought", n[1], false, spec.NetworkAttachment{Network: "open", Aliases: []string{"db"}})
-	c.container("managed", n[0], false, spec.NetworkAttachment{Network: "open", Aliases: []string{"db"}})
-	want := []string{
-		"container brought on node n2 has the name db too, and can get the clients of service db: give one of them another name",
-		"container rival on node n2 has the name db too, which DNS gives to service db: give one of them another name",
-	}
-	if got := c.s.NameWarnings("db"); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }

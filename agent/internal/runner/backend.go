@@ -33,8 +33,8 @@ func (r *runner) heedBackend(t spec.Task) bool {
 	if !t.Spec.Owner.Foreign() {
 		return false
 	}
-	changed := r.task.Unready != t.Unready
-	r.task.Unready, r.task.Spec.DNS = t.Unready, t.Spec.DNS
+	changed := r.task.Unready != t.Unready || r.task.Project() != t.Project()
+	r.task.Unready, r.task.Spec.DNS, r.task.Spec.Labels = t.Unready, t.Spec.DNS, t.Spec.Labels
 	if t.IsBackend() {
 		wake.Up(r.backend.wake)
 	} else {

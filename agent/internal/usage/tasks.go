@@ -11,9 +11,6 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// labelProject is the label of Docker Compose that stands for the stack of a single container.
-const labelProject = "com.docker.compose.project"
-
 var (
 	ofTask = []string{"id", "task", "service", "stack"}
 
@@ -43,7 +40,7 @@ func (c PerTask) Collect(out metrics.Sink) {
 		if !ok || st.PID == 0 || st.State.Ended() {
 			continue
 		}
-		stack := cmp.Or(spec.StackOf(t.Spec.Labels), t.Spec.Labels[labelProject])
+		stack := cmp.Or(spec.StackOf(t.Spec.Labels), t.Spec.Labels[spec.LabelProject])
 		if s := services.Get(t.Service); s != nil {
 			stack = spec.StackOf(s.Spec.Labels)
 		}

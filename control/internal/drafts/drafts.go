@@ -97,9 +97,6 @@ func (s *Drafts) try(st *state.State, ch *shoalv1.Change, private []state.Privat
 	if res.Err != nil {
 		return leader.Error(res.Err)
 	}
-	if res.Service != nil {
-		result.Warnings = append(result.GetWarnings(), st.NameWarnings(res.Service.Spec.Name)...)
-	}
 	if cmd.UpdateService == nil {
 		return nil
 	}

@@ -42,6 +42,7 @@ func (s *Services) CreateService(ctx context.Context, req *shoalv1.CreateService
 	if sp.EndpointMode == "" {
 		sp.EndpointMode = spec.EndpointModeVIP
 	}
+	s.orderNetworks(&sp, "")
 	id := leader.RequestID(req.Id, rpc.Incoming(ctx))
 	cmd := state.Command{CreateService: &state.CreateService{ID: id, Spec: sp, Created: time.Now().UnixMilli()}}
 	res, err := s.h.CreateOnce(ctx, rpc.Incoming(ctx), cmd, s.h.ProposeWhenFree)
@@ -54,7 +55,7 @@ func (s *Services) CreateService(ctx context.Context, req *shoalv1.CreateService
 	}
 	out := api.Service(*res.Service, 0)
 	s.h.Read(func(st *state.State) {
-		out.Warnings = append(st.Surroundings().OfService(res.Service), st.NameWarnings(sp.Name)...)
+		out.Warnings = st.Surroundings().OfService(res.Service)
 	})
 	return &shoalv1.CreateServiceResponse{Service: out}, nil
 }
@@ -73,6 +74,7 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 		if err != nil {
 			return nil, err
 		}
+		s.orderNetworks(&sp, req.GetRef())
 		cmd.Spec = &sp
 	}
 	if req.Replicas != nil {
@@ -113,8 +115,10 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 	cmd.ByLoad = cmd.Rebalance && s.h.Level() >= levels.Outcome
 	var before state.Forecast
 	var unmoved string
+	var was spec.Service
 	s.h.Read(func(st *state.State) {
 		before = st.Data().Forecast(cmd.Ref)
+		was, _ = st.Service(cmd.Ref) // the command names a service that is missing
 		cmd.KeepPreviousSize = st.Level() >= levels.Outcome && rights.OutgrowsWayBack(st, leader.UserOf(ctx), req)
 		if cmd.Rebalance {
 			unmoved = st.Unmoved(cmd.Ref)
@@ -138,7 +142,7 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 		out.Warnings = append(before.Warnings(res.Service), rights.ScaleWarnings(leader.UserOf(ctx), res.Service)...)
 		s.h.Read(func(st *state.State) {
 			out.Warnings = append(out.Warnings, st.Surroundings().OfService(res.Service)...)
-			out.Warnings = append(out.Warnings, st.NameWarnings(res.Service.Spec.Name)...)
+			out.Warnings = append(out.Warnings, guardWarnings(st, &was, res.Service, cmd.Rollback)...)
 		})
 	}
 	return &shoalv1.UpdateServiceResponse{Service: out}, nil

@@ -32,6 +32,11 @@ type (
 		Driver   string `json:",omitempty"`
 		Gateways []netip.Addr
 		Subnets  []netip.Prefix
+
+		Encrypted  bool              `json:",omitempty"` // also by the mesh
+		Encrypting string            `json:",omitempty"`
+		Policy     string            `json:",omitempty"`
+		Options    map[string]string `json:",omitempty"`
 	}
 	node struct {
 		ID, Name string
@@ -42,6 +47,9 @@ type (
 		VIPs     []spec.VIPs
 		Networks []spec.NetworkAttachment
 		Names    spec.NameScope `json:",omitzero"`
+
+		AllowFrom []string `json:",omitempty"`
+		AllowTo   []string `json:",omitempty"`
 	}
 	endpoint struct {
 		spec.Endpoint
@@ -50,7 +58,7 @@ type (
 )
 
 func serviceOf(s *spec.Service) service {
-	return service{s.ID, s.Spec.Name, s.VIPs, s.Spec.Networks, s.Names}
+	return service{s.ID, s.Spec.Name, s.VIPs, s.Spec.Networks, s.Names, s.Spec.AllowFrom, s.Spec.AllowTo}
 }
 
 // mapped returns a list that is never nil.
@@ -85,11 +93,9 @@ func (s *Sender) Next(v *spec.View, nodes []spec.Node) *Change {
 		*s = Sender{complete: true}
 	}
 	c.Networks = changed(&s.networks, mapped(v.WithLANs(), func(n *spec.Network) network {
-		return network{n.ID, n.Name, n.Driver, n.Gateways, n.Subnets}
-	}), func(a, b network) bool {
-		return a.ID == b.ID && a.Name == b.Name && a.Driver == b.Driver &&
-			slices.Equal(a.Gateways, b.Gateways) && slices.Equal(a.Subnets, b.Subnets)
-	})
+		inMesh := n.Driver == spec.DriverOverlay && spec.InMesh(v.Underlay.Addr)
+		return network{n.ID, n.Name, n.Driver, n.Gateways, n.Subnets, n.Encrypted || inMesh, n.Encrypting, n.Policy, n.Options}
+	}), func(a, b network) bool { return reflect.DeepEqual(a, b) })
 	equal := func(a, b node) bool { return a == b }
 	c.Peers = changed(&s.peers, mapped(v.Peers, func(p *spec.Peer) node {
 		return node{p.ID, p.Name, p.Liveness == spec.PeerSuspect}
@@ -144,7 +150,10 @@ func (t *Table) Apply(c *Change, zone *dns.Zone) *dns.Zone {
 		v.Catalog, v.Roster = nil, nil
 	}
 	v.Networks = merged(v.Networks, c.Networks, c.Partial, func(n *network) spec.Network {
-		return spec.Network{ID: n.ID, Name: n.Name, Driver: n.Driver, Gateways: n.Gateways, Subnets: n.Subnets}
+		return spec.Network{
+			ID: n.ID, Name: n.Name, Driver: n.Driver, Gateways: n.Gateways, Subnets: n.Subnets,
+			Encrypted: n.Encrypted, Encrypting: n.Encrypting, Policy: n.Policy, Options: n.Options,
+		}
 	}, func(n spec.Network) string { return n.ID })
 	v.Peers = merged(v.Peers, c.Peers, c.Partial, func(n *node) spec.Peer {
 		p := spec.Peer{ID: n.ID, Name: n.Name}
@@ -156,7 +165,9 @@ func (t *Table) Apply(c *Change, zone *dns.Zone) *dns.Zone {
 	t.nodes = merged(t.nodes, c.Nodes, c.Partial, func(n *node) spec.Node { return spec.Node{ID: n.ID, Name: n.Name} },
 		func(n spec.Node) string { return n.ID })
 	v.Catalog = v.Catalog.Edit(mapped(c.Services, func(s *service) *spec.Service {
-		return &spec.Service{ID: s.ID, VIPs: s.VIPs, Names: s.Names, Spec: spec.ServiceSpec{Name: s.Name, Networks: s.Networks}}
+		return &spec.Service{ID: s.ID, VIPs: s.VIPs, Names: s.Names, Spec: spec.ServiceSpec{
+			Name: s.Name, Networks: s.Networks, AllowFrom: s.AllowFrom, AllowTo: s.AllowTo,
+		}}
 	}), c.RemovedServices)
 	located := func(e *endpoint) *spec.Endpoint {
 		out := e.Endpoint

@@ -71,6 +71,8 @@ func TestAllThatNamesDependOnIsHandedOver(t *testing.T) {
 			continue
 		case of == "NameScope", of == "PrivateName", of == "VIPs", of == "NetworkAttachment": // parts of listed fields
 			continue
+		case of == "Allow": // read from the texts of rules
+			continue
 		case of == "View" && slices.Contains([]string{"Networks", "LANs", "Peers", "Services", "Catalog", "Endpoints", "Roster"}, name):
 			continue
 		case !filled.Field(&whole, of).IsValid():

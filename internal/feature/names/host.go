@@ -32,6 +32,9 @@ type Task struct {
 	Docker    bool              `json:"docker,omitempty"` // Docker's name server may run in its namespace, too
 
 	ExtraHosts map[string][]netip.Addr `json:"extra_hosts,omitempty"`
+
+	Project     string `json:"project,omitempty"`
+	Undescribed bool   `json:"undescribed,omitempty"`
 }
 
 // Host is a DNS server with the tasks that it serves.
@@ -60,7 +63,7 @@ func NewHost(cfg dns.Config, docker func(Task) netip.AddrPort) *Host {
 func (h *Host) askerOf(t Task) *dns.Asker {
 	a := &dns.Asker{Task: t.ID, Service: t.Service, Networks: t.Networks, NoForward: t.NoForward, IPv6: t.IPv6,
 		Upstreams: t.Upstreams, Netns: t.Netns, Links: t.Links, Node: t.Node, Near: t.Near, Host: t.Host, NDots: t.NDots, Search: t.Search,
-		ExtraHosts: t.ExtraHosts}
+		ExtraHosts: t.ExtraHosts, Project: t.Project, Undescribed: t.Undescribed}
 	if t.Docker && h.docker != nil {
 		a.Beside = func() netip.AddrPort { return h.docker(t) }
 	}

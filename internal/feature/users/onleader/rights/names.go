@@ -126,9 +126,7 @@ func (s *Scope) members() (out []member) {
 		if s.owns(v.Spec.Labels) && !m.locked {
 			continue
 		}
-		if len(v.Names.Kept) == 0 {
-			m.stack = v.Names.Stack
-		}
+		m.stack = v.Names.Stack
 		for _, a := range v.Spec.Networks {
 			m.names[a.Network] = append([]string{strings.ToLower(v.Spec.Name)}, state.PublicNames(v, a.Network)...)
 		}
