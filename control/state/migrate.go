@@ -6,4 +6,6 @@ var migrations = []func(*State){
 	isolateMesh,
 	dropImpliedOrders,
 	migrateVolumes,
+	keepGuests,
+	markOpenRoutes,
 }

@@ -35,7 +35,7 @@ type Cluster struct {
 // Change is one effect of the upgrade on one object.
 type Change struct {
 	Code string `json:"code"`
-	Kind string `json:"kind"` // cluster, node, service, user or volume
+	Kind string `json:"kind"` // like cluster, node or service
 	Name string `json:"name"`
 	Text string `json:"text"`
 	Hint string `json:"hint,omitempty"`
@@ -51,7 +51,6 @@ var finders = []struct {
 	{state.LevelData, "export-pauses", Cluster.pausedExports},
 	{state.LevelData, "own-labels", eachService(Cluster.wrongLabels)},
 	{state.LevelPaths, "affinity", eachService(Cluster.affinity)},
-	{spec.LevelTeams, "kept-names", Cluster.keptNames},
 	{spec.LevelTeams, "grants", eachTeam(Cluster.grants)},
 	{spec.LevelTeams, "more-rights", eachTeam(Cluster.moreRights)},
 	{spec.LevelTeams, "shared-tag", eachTeam(Cluster.sharedTags)},
@@ -66,6 +65,13 @@ var finders = []struct {
 	{levels.V1_2, "shared-storage", eachService(Cluster.sharedStorage)},
 	{levels.V1_2, "mesh-isolation", Cluster.meshIsolation},
 	{levels.V1_2, "update-order", Cluster.updateOrders},
+	{levels.V1_2, "kept-names", Cluster.keptNames},
+	{levels.V1_2, "short-names", Cluster.shortNames},
+	{levels.V1_2, "services-first", Cluster.yieldedNames},
+	{levels.V1_2, "open-routes", Cluster.openRoutes},
+	{levels.V1_2, "attachable", Cluster.guestNetworks},
+	{levels.V1_2, "worker-containers", Cluster.workersContainers},
+	{levels.V1_2, "other-images", eachTeam(Cluster.othersImages)},
 }
 
 // Of returns the changes for a cluster. The result is never nil.
@@ -166,22 +172,6 @@ func (c Cluster) affinity(v *spec.Service) (text, hint string) {
 		return "its clients can get another replica once", ""
 	}
 	return "", ""
-}
-
-func (c Cluster) keptNames() (out []Change) {
-	services := func(yield func(*spec.Service) bool) {
-		for i := 0; i < len(c.Services) && yield(&c.Services[i]); i++ {
-		}
-	}
-	foreign := state.ForeignNames(services, func(func(*spec.Task) bool) {})
-	return eachService(func(_ Cluster, v *spec.Service) (text, hint string) {
-		var names []string
-		for name, who := range foreign[v.ID] {
-			names = append(names, name+" can still mean "+who)
-		}
-		slices.Sort(names)
-		return strings.Join(names, ", "), "Use full service names. For a service that is created anew, its own stack comes first."
-	})(c)
 }
 
 func (c Cluster) grants(u spec.User) (text, hint string) {

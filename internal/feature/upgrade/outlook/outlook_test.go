@@ -24,10 +24,6 @@ func mounting(readOnly bool) func(*spec.ServiceSpec) {
 	}
 }
 
-func aliased(sp *spec.ServiceSpec) {
-	sp.Networks = []spec.NetworkAttachment{{Network: "shared", Aliases: []string{"cache"}}}
-}
-
 func TestOf(t *testing.T) {
 	c := Cluster{
 		Pools:  []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
@@ -44,14 +40,13 @@ func TestOf(t *testing.T) {
 			service("shop_vpn", "shop", func(sp *spec.ServiceSpec) { sp.Task.Privileged = true }),
 			service("report", "", func(sp *spec.ServiceSpec) { sp.Task.Image = "shop/app:1" }),
 			service("site", "", func(sp *spec.ServiceSpec) { sp.Task.Configs = []spec.BlobRef{{Name: "site"}} }),
-			service("a_cache", "a", aliased), service("b_cache", "b", aliased),
 		},
 	}
 	recent := []string{"configs-on-disk site", "job-waits migrate", "image-first db"}
 	for level, want := range map[int][]string{
 		spec.LevelUsers: slices.Concat([]string{
 			"manager-down n1", "export-pauses pg", "own-labels typo", "affinity sticky",
-			"kept-names a_cache", "kept-names b_cache", "grants ci", "more-rights ci", "shared-tag ci",
+			"grants ci", "more-rights ci", "shared-tag ci",
 		}, recent, []string{"earlier-rules db", "earlier-rules web", "earlier-rules migrate"}),
 		20:          slices.Concat([]string{"manager-down n1"}, recent),
 		state.Level: nil,
