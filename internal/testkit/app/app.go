@@ -11,6 +11,7 @@
 //	ONCE=1        it ends with status 0 after its first record, as a job does
 //	BEAT          it reports to the witness at this interval, as if it wrote to shared storage
 //	DATA          "rw": it adds a record to DataFile when it starts and when it stops. "ro": it only reads the file
+//	EVERY         it also adds a record, or reads the file, at this interval
 //	FILE          another path for DataFile
 //
 // With STANDIN=1, the program stands in for any image: options start the server, and unknown commands succeed.

@@ -3,13 +3,9 @@ package app
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
-	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
@@ -45,37 +41,21 @@ func (p Process) serve(ctx context.Context) error {
 	}
 	defer w.close()
 
-	hello := Report{Event: Started, Env: p.Env}
-	write := func() error { return nil }
-	file := p.Path(cmp.Or(p.Env["FILE"], DataFile))
-	if p.Env["DATA"] == "rw" {
-		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-			return err
-		}
-		f, err := os.OpenFile(file, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		hello.Locked = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil
-		// Closing isn't enough in a process that starts others: they share the lock until their exec.
-		defer func() { _ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) }()
-		write = func() error {
-			record := rand.Text()[:8]
-			if _, err := fmt.Fprintln(f, record); err != nil {
-				return err
-			}
-			w.tell(ctx, Report{Event: Wrote, Records: []string{record}})
-			return nil
-		}
+	data, err := p.openData(w)
+	if err != nil {
+		return err
 	}
-	hello.Records = Records(file)
-	w.tell(ctx, hello)
+	defer data.close()
+	w.tell(ctx, Report{Event: Started, Env: p.Env, Locked: data.locked, Records: Records(data.name)})
+	data.read(ctx)
 	if err := p.print("serving build " + p.Env["BUILD"]); err != nil {
 		return err
 	}
 	if p.wait(ctx, time.After(start)) == nil && p.Env["SICK"] != "1" {
-		if err := write(); err != nil || p.Env["ONCE"] == "1" {
+		if p.Env["ONCE"] == "1" {
+			return p.finish(ctx, data)
+		}
+		if err := data.write(ctx); err != nil {
 			return err
 		}
 		w.tell(ctx, Report{Event: Healthy}) // before any health check can know
@@ -83,25 +63,41 @@ func (p Process) serve(ctx context.Context) error {
 			return err
 		}
 	}
-	var beats <-chan time.Time
-	if every, err := time.ParseDuration(p.Env["BEAT"]); err == nil {
-		beats = time.Tick(every)
-	}
-	for err = p.wait(ctx, beats); err == nil; err = p.wait(ctx, beats) {
-		w.tell(ctx, Report{Event: Beat})
-	}
-	if err == killed {
+	if err := p.work(ctx, data); err != terminated {
 		return err
 	}
 	w.tell(ctx, Report{Event: Stopping})
 	if !sleep.For(ctx, stop) {
 		return killed
 	}
-	return write()
+	return p.finish(ctx, data)
 }
 
-// Records returns the records of a data file. A file that can't be read has none.
-func Records(file string) []string {
-	b, _ := os.ReadFile(file)
-	return strings.Fields(string(b))
+// work does what the server does at intervals, until a signal or an error.
+func (p Process) work(ctx context.Context, data *dataFile) error {
+	var ticks <-chan time.Time
+	if every, err := time.ParseDuration(cmp.Or(p.Env["BEAT"], p.Env["EVERY"])); err == nil {
+		ticks = time.Tick(every)
+	}
+	for {
+		if err := p.wait(ctx, ticks); err != nil {
+			return err
+		}
+		if p.Env["BEAT"] != "" {
+			data.witness.tell(ctx, Report{Event: Beat})
+		} else if err := data.write(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// finish writes the last record. A job has then done its work.
+func (p Process) finish(ctx context.Context, data *dataFile) error {
+	if err := data.write(ctx); err != nil {
+		return err
+	}
+	if p.Env["ONCE"] == "1" && ctx.Err() == nil {
+		data.witness.tell(ctx, Report{Event: Done})
+	}
+	return nil
 }

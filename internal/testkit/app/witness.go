@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -18,6 +19,8 @@ type Event string
 const (
 	Started  Event = "started"
 	Wrote    Event = "wrote"
+	Read     Event = "read" // it has read its whole file, since its last report
+	Done     Event = "done" // a job is about to exit with 0
 	Beat     Event = "beat"
 	Healthy  Event = "healthy"
 	Stopping Event = "stopping" // it got the stop signal
@@ -26,9 +29,10 @@ const (
 // Report is a message to the witness. The server waits for Proceed, so the witness sees causes before their effects.
 type Report struct {
 	Event   Event
+	Run     string            // tells the servers apart, also two runs of one task
 	Env     map[string]string // with Started
 	Locked  bool              // with Started: another server writes to the same file
-	Records []string          // with Started, those that it found; with Wrote, the new one
+	Records []string          // with Started and Read, those that it found; with Wrote, the new one
 }
 
 // Order is a message to a server.
@@ -41,21 +45,23 @@ const (
 	Sicken  Order = "sicken"
 )
 
-// witness is a server's connection. A nil witness takes no reports.
+// witness is a server's connection. Without one it takes no reports.
 type witness struct {
-	conn    net.Conn
+	run     string
+	conn    net.Conn      // nil: nobody listens
 	proceed chan struct{} // closed when the connection has ended
 }
 
 func dialWitness(socket string, obey map[Order]func()) (*witness, error) {
+	run := rand.Text()[:runLength]
 	conn, err := net.Dial("unix", socket)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		return &witness{run: run}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	w := &witness{conn, make(chan struct{})}
+	w := &witness{run, conn, make(chan struct{})}
 	go func() {
 		defer close(w.proceed)
 		var o Order
@@ -71,7 +77,8 @@ func dialWitness(socket string, obey map[Order]func()) (*witness, error) {
 }
 
 func (w *witness) tell(ctx context.Context, r Report) {
-	if w == nil || json.NewEncoder(w.conn).Encode(r) != nil {
+	r.Run = w.run
+	if w.conn == nil || json.NewEncoder(w.conn).Encode(r) != nil {
 		return
 	}
 	select {
@@ -81,7 +88,7 @@ func (w *witness) tell(ctx context.Context, r Report) {
 }
 
 func (w *witness) close() {
-	if w == nil {
+	if w.conn == nil {
 		return
 	}
 	w.conn.Close()

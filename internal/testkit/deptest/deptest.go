@@ -34,6 +34,7 @@ var Rules = slices.Concat(byFolder(), []Rule{
 	{From: "./internal/feature/routes/routeopt", To: "./...", Why: "spec imports it"},
 	{From: "./internal/testkit/chaos/history", To: "./...", Why: "the checker shares no code with what it checks"},
 	{From: "./internal/testkit/chaos/observer", To: "./...", Allow: []string{"./internal/kernel/proc"}, Why: "the observer never asks Shoal"},
+	{From: "./internal/testkit/records", To: "./...", Allow: []string{"./internal/testkit/app"}, Why: "the observer never asks Shoal"},
 	{From: "./internal/testkit/chaos/workload", To: "./control/...", Why: "its clients are users like any other"},
 	{From: "./reconcile/...", To: "./...", Except: []string{"./reconcile/..."}, Why: "the loop knows no plane"},
 	{From: "./runtime", To: "./runtime/...", Why: "the interface does not know its implementations"},
