@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
+	"github.com/shoalnet/shoal/internal/testkit/records"
 )
 
 // manual returns the commands of the reference, like "svc.scale", and the flags of 'svc create' and 'svc update'.
@@ -59,6 +60,7 @@ func TestEveryCommandAndSetting(t *testing.T) {
 	for seed := range uint64(2000) {
 		maps.Copy(played, used(seed))
 		maps.Copy(played, used(plan.FirstRough+seed))
+		maps.Copy(played, used(plan.FirstData+seed))
 	}
 	maps.DeleteFunc(open, func(name string, _ bool) bool { return played[name] })
 	reason := ""
@@ -92,6 +94,26 @@ func TestFixedSeedsHaveTheMainSteps(t *testing.T) {
 		--stable-addresses node.promote crash sicken poweroff boot restart-agent powercut stop-server`) {
 		if !played[name] {
 			t.Errorf("no fixed seed has %s: choose other fixedSeeds", name)
+		}
+	}
+}
+
+func TestFixedSeedsHaveEachKindOfMount(t *testing.T) {
+	var text string
+	var mounts []string
+	for _, seed := range fixedDataSeeds {
+		day := plan.Generate(seed, steps)
+		text, mounts = text+day.Scenario(""), append(mounts, day.Mounts()...)
+	}
+	for _, m := range records.Mounts {
+		if !slices.Contains(mounts, string(m)) {
+			t.Errorf("no fixed seed has a mount of the kind %s: choose other fixedDataSeeds", m)
+		}
+	}
+	for _, words := range []string{"--compose", "step crash", "step cut", "step poweroff", "=drain @ops_report", "stack rollback", "secret update",
+		"name: shop_externa}", "--name=ops_visit", "scale "} {
+		if !strings.Contains(text, words) {
+			t.Errorf("no fixed seed has %q: choose other fixedDataSeeds", words)
 		}
 	}
 }

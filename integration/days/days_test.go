@@ -18,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/integration/internal/days/play"
 	"github.com/shoalnet/shoal/integration/internal/world"
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
+	"github.com/shoalnet/shoal/internal/testkit/records"
 )
 
 const (
@@ -28,11 +29,14 @@ const (
 // fixedSeeds are the days of TestDays. They are chosen for their many different steps.
 var fixedSeeds = []uint64{148, 9325, 9424, 10134, 12221, 16414, 30973, 39245}
 
+// fixedDataSeeds are its days of data. Together they have each kind of mount.
+var fixedDataSeeds = []uint64{1_000_001_005, 1_000_001_044, 1_000_001_055, 1_000_001_091, 1_000_001_097}
+
 func TestMain(m *testing.M) { os.Exit(world.Main(m.Run, atOnce)) }
 
 // TestDays plays the fixed seeds, or those of SHOAL_DAYS, like "7,12" or "100000-100199".
 func TestDays(t *testing.T) {
-	for _, seed := range chosen(t, fixedSeeds) {
+	for _, seed := range chosen(t, slices.Concat(fixedSeeds, fixedDataSeeds)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			try(t, play.Simulated, seed, atOnce)
@@ -40,9 +44,12 @@ func TestDays(t *testing.T) {
 	}
 }
 
-func TestNewDays(t *testing.T) { search(t, play.Simulated, atOnce) }
+func TestNewDays(t *testing.T) { search(t, play.Simulated, atOnce, 0) }
 
-func TestDaysInLab(t *testing.T) { search(t, play.InLab, 1) }
+// Only simulated nodes have directories of their own, and a file server.
+func TestNewDaysOfData(t *testing.T) { search(t, play.Simulated, atOnce, plan.FirstData) }
+
+func TestDaysInLab(t *testing.T) { search(t, play.InLab, 1, 0) }
 
 func long(t *testing.T) {
 	t.Helper()
@@ -75,11 +82,11 @@ func chosen(t *testing.T, otherwise []uint64) (seeds []uint64) {
 	return seeds
 }
 
-// search plays the days from SHOAL_SEED on, for SHOAL_DAYS_MINUTES.
-func search(t *testing.T, start play.Start, width int) {
+// search plays the days from first + SHOAL_SEED on, for SHOAL_DAYS_MINUTES.
+func search(t *testing.T, start play.Start, width int, first uint64) {
 	long(t)
 	var next atomic.Uint64
-	next.Store(number(t, cmp.Or(os.Getenv("SHOAL_SEED"), fmt.Sprint(plan.FirstRough))))
+	next.Store(first + number(t, cmp.Or(os.Getenv("SHOAL_SEED"), fmt.Sprint(plan.FirstRough)))%plan.FirstData)
 	end := time.Now().Add(minutes(t, "SHOAL_DAYS_MINUTES", "2"))
 	var wg sync.WaitGroup
 	for range width {
@@ -101,7 +108,15 @@ func try(t *testing.T, start play.Start, seed uint64, width int) {
 	known := readKnown(t)
 	day := plan.Generate(seed, steps)
 	r := run{start: start, known: known, logf: t.Logf}
-	n, broken, err := r.play(t.Context(), day.Steps, day.Texts())
+	whole := r
+	whole.atEnd = func(p *play.Player) { // else a day in which nothing runs would pass
+		for _, mount := range day.Mounts() {
+			if p.Records()[records.Mount(mount)] == 0 {
+				t.Errorf("no program has written to its mount of the kind %s", mount)
+			}
+		}
+	}
+	n, broken, err := whole.play(t.Context(), day.Steps, day.Texts())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,6 +145,7 @@ type run struct {
 	known  knownFailures
 	sought func(play.Violation) bool // ends the day without the long wait; may be nil
 	logf   func(string, ...any)
+	atEnd  func(*play.Player) // of a day without a violation; may be nil
 }
 
 // play returns the first violation that is new or sought, with the number of its step; 0 if there is none.
@@ -157,6 +173,9 @@ func (r run) play(ctx context.Context, steps []plan.Step, files map[string][]byt
 		if at := slices.IndexFunc(found, func(v play.Violation) bool { return sought(v) || !p.Expected(v) }); at >= 0 {
 			return i + 1, found[at], nil
 		}
+	}
+	if r.atEnd != nil {
+		r.atEnd(p)
 	}
 	return 0, v, nil
 }

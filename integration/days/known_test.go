@@ -52,7 +52,7 @@ func TestKnownFailures(t *testing.T) {
 	known := readKnown(t)
 	for _, words := range slices.CompactFunc(slices.Clone(known), func(a, b []string) bool { return a[0] == b[0] }) {
 		t.Run(words[0], func(t *testing.T) {
-			r := run{play.InLab, known, func(v play.Violation) bool { return known.name(v) == words[0] }, t.Logf}
+			r := run{start: play.InLab, known: known, sought: func(v play.Violation) bool { return known.name(v) == words[0] }, logf: t.Logf}
 			if os.Getenv("SHOAL_DAYS_LAB") == "" {
 				r.start = play.Simulated
 				t.Parallel()
@@ -62,6 +62,9 @@ func TestKnownFailures(t *testing.T) {
 				t.Fatal(err)
 			}
 			steps, files := plan.ParseScenario(text)
+			if os.Getenv("SHOAL_DAYS_LAB") != "" && (plan.Day{Steps: steps}).OfData() {
+				r.start = play.Simulated // a lab's nodes share their directories
+			}
 			for range 20 {
 				n, v, err := r.play(t.Context(), steps, files)
 				if err != nil || n > 0 && !r.sought(v) {

@@ -25,6 +25,10 @@ type generator struct {
 // habits, because rare combinations are then common on some days. A rough day has its own length.
 func Generate(seed uint64, steps int) Day {
 	g := newGenerator(seed)
+	if seed >= FirstData {
+		g.dataDay(steps)
+		return g.day
+	}
 	for _, team := range Teams[:1+g.IntN(len(Teams))] {
 		s := Stack{Team: team, Services: map[string]Service{}, Reserves: g.oneIn(2), Routed: g.oneIn(4)}
 		for range 3 - 2*len(g.stacks) {

@@ -11,8 +11,11 @@ import (
 
 func TestASeedIsOneScenario(t *testing.T) {
 	seen := map[string]bool{}
-	for i := range uint64(400) {
+	for i := range uint64(600) {
 		seed := FirstRough - 200 + i
+		if i >= 400 {
+			seed = FirstData + i
+		}
 		day := Generate(seed, 20)
 		text := day.Scenario("two\nstep lines")
 		if again := Generate(seed, 20).Scenario("two\nstep lines"); again != text || seen[text] {
@@ -47,5 +50,13 @@ func TestShrink(t *testing.T) {
 	cancel()
 	if got := Shrink(ended, day, 3, fails); !reflect.DeepEqual(got, day) {
 		t.Errorf("without time, the day became %v", got.Steps)
+	}
+}
+
+func TestShrinkKeepsADayOfData(t *testing.T) {
+	day := Generate(FirstData, 20)
+	small := Shrink(t.Context(), day, 3, func(d Day) int { return len(d.Steps) })
+	if len(small.Steps) != 2 || !small.OfData() {
+		t.Errorf("shrunk to %v", small.Steps)
 	}
 }

@@ -40,11 +40,12 @@ func (d Day) simpler() []Day {
 			days = append(days, Day{slices.Concat(d.Steps[:end-size], d.Steps[end:]), d.Files})
 		}
 	}
-	for _, role := range []Role{Member, Stateless, Reader, Writer} {
+	for _, kind := range d.kinds() {
 		files := map[string]Stack{}
 		for name, s := range d.Files {
 			less := s.clone()
-			if maps.DeleteFunc(less.Services, func(_ string, v Service) bool { return v.Role == role }); len(less.Services) > 0 {
+			maps.DeleteFunc(less.Services, func(_ string, v Service) bool { return v.kind() == kind })
+			if len(less.Services) > 0 {
 				s = less
 			}
 			files[name] = s
@@ -55,7 +56,7 @@ func (d Day) simpler() []Day {
 	}
 	plain := Day{d.Steps, map[string]Stack{}}
 	for name, s := range d.Files {
-		plain.Files[name] = Stack{Team: s.Team, Services: s.Services}
+		plain.Files[name] = Stack{Team: s.Team, Services: s.Services, Data: s.Data, Compose: s.Compose, Mistyped: s.Mistyped}
 	}
 	if plain.Scenario("") != d.Scenario("") {
 		days = append(days, plain)
@@ -65,5 +66,19 @@ func (d Day) simpler() []Day {
 			days = append(days, Day{slices.Replace(slices.Clone(d.Steps), i, i+1, Step{Background: s.Background, Words: s.Words}), d.Files})
 		}
 	}
-	return days
+	return slices.DeleteFunc(days, func(less Day) bool { return less.OfData() != d.OfData() })
 }
+
+// kinds returns the kinds of the day's services.
+func (d Day) kinds() []string {
+	all := map[string]bool{}
+	for _, s := range d.Files {
+		for _, v := range s.Services {
+			all[v.kind()] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(all))
+}
+
+// kind is what a service keeps under a new name.
+func (v Service) kind() string { return string(v.Role) + " " + v.Mount }

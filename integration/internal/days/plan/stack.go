@@ -28,6 +28,11 @@ type Service struct {
 	Parallelism int
 	StopFirst   bool
 	OnePerNode  bool
+
+	// In a day of data:
+	Mount    string // the kind
+	ReadOnly bool
+	Data     string // tells its data from that of an earlier service with such a mount
 }
 
 // Stack is a stack file.
@@ -37,6 +42,10 @@ type Stack struct {
 	Reserves  bool // each replica reserves a part of a CPU
 	Routed    bool // each service has a route, which it keeps under a new name
 	Encrypted bool // its network is
+
+	Data     bool // it is that of a day of data
+	Compose  bool // it is deployed with --compose
+	Mistyped bool // its external volume has a wrong name
 }
 
 func (s Stack) clone() Stack {
@@ -54,6 +63,9 @@ const WitnessDir = "/WITNESS"
 
 // YAML returns the file. It needs the file TEAM.conf beside it.
 func (s Stack) YAML() []byte {
+	if s.Data {
+		return s.dataYAML()
+	}
 	b := fmt.Appendf(nil, `version: "3.9"
 x-app: &app
   image: %s

@@ -59,7 +59,7 @@ func (s Step) Fault() bool { return s.Words[0] != "shoal" && !s.Docker() }
 // Detached reports whether the command returns before its change is complete.
 func (s Step) Detached() bool { return s.Docker() || s.Has("--detach") }
 
-var nouns = []string{"svc", "service", "stack", "node", "volume", "image", "user", "config", "net", "address", "route", "cluster"}
+var nouns = []string{"svc", "service", "stack", "node", "volume", "image", "user", "config", "secret", "net", "address", "route", "cluster"}
 
 // Action returns what the step does, in Shoal's words, like "svc scale" or "crash", and its arguments without flags.
 func (s Step) Action() (name string, args []string) {

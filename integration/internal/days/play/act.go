@@ -105,8 +105,10 @@ func (t *turn) blocked(s *state) bool {
 	if s.absent() && (t.action == "net rotate-keys" || len(s.encrypting()) > 0 && t.encrypts()) {
 		return true
 	}
+	forAll := slices.Contains([]string{"node update", "volume move", "secret update"}, t.action)
 	for name, v := range s.services {
-		if (t.names(name) || t.action == "node update" || t.action == "volume move") && (len(v.pending()) > 0 || s.hopeless(v)) {
+		concerned := forAll || t.names(name)
+		if concerned && (len(v.pending()) > 0 || s.hopeless(v)) {
 			return true
 		}
 	}

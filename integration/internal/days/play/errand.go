@@ -68,6 +68,7 @@ func (t *turn) newErrand() *errand {
 		}
 		delete(t.claims, name)
 	}
+	t.tellAsks(e)
 	e.began = time.Now()
 	return e
 }

@@ -33,6 +33,7 @@ const removalTime = 35 * time.Second
 // judge checks a command that has just ended. all are the commands that may have overlapped with it.
 func (t *turn) judge(ctx context.Context, e *errand, all []*errand) {
 	e.judged = true
+	t.tellWords(e)
 	if e.Background {
 		t.Logf("      %4.1fs, exit status %d: %s: %s", e.ended.Sub(e.began).Seconds(), e.result.Code, e.Step, lastLine(e.result.Stderr))
 	} else {

@@ -60,6 +60,9 @@ type Player struct {
 	forsaken  map[string]bool   // the volumes whose writer went on without its data; nothing is promised of them
 	reported  map[string]bool   // the violations that last, and were returned before
 
+	onlyData bool              // only the observer of data judges the day
+	deployed map[string]string // the release that each service has from a stack file, if that is sure
+
 	wayBack map[string]version // what a rollback of a stack in the next step restores, by service
 	halted  bool               // a deploy or a rollback has failed
 
@@ -80,7 +83,7 @@ func New(ctx context.Context, start Start) (*Player, error) {
 	p := &Player{
 		Expected: func(Violation) bool { return false }, Logf: func(string, ...any) {}, world: w,
 		done: map[string]bool{}, tags: map[string]string{}, builds: map[string]string{}, grants: map[string]bool{},
-		removed:   map[string]bool{},
+		removed: map[string]bool{}, deployed: map[string]string{},
 		unplugged: map[string]bool{}, split: map[string]bool{}, forsaken: map[string]bool{}, reported: map[string]bool{},
 		quotas: map[string]int{}, servers: map[uint16]bool{}, claims: map[string]claim{}, denied: map[[2]string]*errand{},
 	}
@@ -202,8 +205,13 @@ func (p *Player) Play(ctx context.Context, step plan.Step) ([]Violation, error) 
 
 // play carries out the step, and returns the promises that it has broken.
 func (t *turn) play(ctx context.Context) ([]Violation, error) {
-	if t.action == plan.Recover {
+	switch {
+	case t.action == plan.Recover:
 		return t.recover(ctx)
+	case t.action == plan.OnlyData:
+		return nil, t.beginData(ctx)
+	case t.Fault():
+		t.tellFault()
 	}
 	if t.fitsSpell(t.Step) {
 		err := t.playInSpell(ctx)

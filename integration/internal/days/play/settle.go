@@ -40,9 +40,9 @@ func (t *turn) report(kind, subject string, more facts, format string, args ...a
 			}
 		}
 	}
-	slices.Sort(v.Facts)
+	v.Facts = slices.Compact(slices.Sorted(slices.Values(v.Facts)))
 	again := t.spell != nil && slices.ContainsFunc(t.found, func(o Violation) bool { return o.Kind == kind && o.Subject == subject })
-	if !t.reported[kind+subject] && !again {
+	if !t.reported[kind+subject] && !again && t.counts(kind) {
 		t.found = append(t.found, v)
 	}
 }
@@ -50,6 +50,9 @@ func (t *turn) report(kind, subject string, more facts, format string, args ...a
 // settle waits until the cluster is at rest with all promises kept, or gives up. No check depends on how long
 // anything takes, so a busy machine only makes the day longer.
 func (t *turn) settle(ctx context.Context) ([]Violation, error) {
+	if t.onlyData {
+		return t.settleData(ctx)
+	}
 	expected := func() bool { return len(where(t.found, t.Expected)) == len(t.found) }
 	observed := t.found
 	var last string
@@ -99,6 +102,7 @@ func (t *turn) settle(ctx context.Context) ([]Violation, error) {
 	t.checkTeams()
 	t.checkSecrets(ctx)
 	t.checkSingles()
+	t.checkRecords()
 	return append(observed, t.found...), ctx.Err()
 }
 

@@ -143,7 +143,7 @@ func (s *state) hopeless(v service) bool {
 		return false
 	}
 	return s.chosenOwner(v) != "" || slices.ContainsFunc([]*shoalv1.ServiceSpec{v.GetSpec(), client.NewestSpec(v.Service)}, func(sp *shoalv1.ServiceSpec) bool {
-		return versionOf(sp).sick || !s.images[versionOf(sp).image]
+		return versionOf(sp).sick || versionOf(sp).image != "" && !s.images[versionOf(sp).image]
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
 	"github.com/shoalnet/shoal/internal/testkit/app"
+	"github.com/shoalnet/shoal/internal/testkit/records"
 )
 
 // program is a replica as it describes itself.
@@ -74,6 +75,8 @@ type witness struct {
 	ln net.Listener
 	wg sync.WaitGroup
 
+	observer records.Observer
+
 	mu sync.Mutex
 	truth
 }
@@ -124,6 +127,7 @@ func (w *witness) follow(conn net.Conn) {
 		if in.Decode(&r) != nil {
 			break
 		}
+		w.observer.Note(r)
 		w.edit(func(t *truth) { t.note(conn, r) })
 		if r.Event == app.Started {
 			release = r.Env["RELEASE"]

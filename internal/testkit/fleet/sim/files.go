@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/kernel/fstab"
+	"github.com/shoalnet/shoal/internal/testkit/app"
 	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -26,7 +27,7 @@ const SharedDir = "/mnt/nfs"
 type files struct {
 	root   string // its "/"
 	server string // the file server's "/"
-	common string // a directory that is the same on all machines
+	common string // the directory of the witness, which is the same on all machines
 	seed   string // a directory of which each machine has its own copy; may be empty
 
 	mu      sync.Mutex
@@ -38,6 +39,10 @@ func (m *Machine) Root() string { return m.DataDir() + "-root" }
 
 // Server returns the directory that stands for the file server's "/".
 func (m *Machine) Server() string { return cmp.Or(m.server, filepath.Join(m.Dir, "server")) }
+
+func (m *Machine) witnessDir() string {
+	return filepath.Join(filepath.Dir(m.Server()), filepath.Dir(app.WitnessSocket))
+}
 
 func within(name, dir string) bool { return dir != "" && strings.HasPrefix(name+"/", dir+"/") }
 

@@ -105,7 +105,7 @@ func (m *Machine) Start() (err error) {
 // assemble creates what outlasts PowerOff.
 func (m *Machine) assemble() {
 	m.programs = &programs{dir: m.DataDir() + "-tasks", dataDir: m.DataDir(), tasks: map[string]*task{}}
-	m.programs.files = &files{root: m.Root(), server: m.Server(), common: filepath.Dir(m.Server()), seed: m.Seed, volumes: map[string]volume.Volume{}}
+	m.programs.files = &files{root: m.Root(), server: m.Server(), common: m.witnessDir(), seed: m.Seed, volumes: map[string]volume.Volume{}}
 	m.leased = &leased{programs: m.programs, timers: map[chan struct{}]*time.Timer{}}
 	m.images = &images{node: m.Name, registry: m.Registry, programs: m.programs, held: map[string]held{}}
 	m.programs.images, m.ready = m.images, make(chan struct{})
@@ -121,7 +121,7 @@ func (m *Machine) equip(cfg *agent.Config) {
 	cfg.Volumes = &volume.Store{Dir: filepath.Join(cfg.DataDir, "volumes")}
 	cfg.Files = m.programs.files.machine()
 	m.programs.boot(cfg.Runtime, cfg.Volumes)
-	cfg.Runtime, cfg.Images = m.leased, m.images
+	cfg.Runtime, cfg.Images = observed{m.leased}, m.images
 	m.ports, m.proxy, m.devices = ingresstest.NewFake(), &proxy{socket: m.DataDir() + "-proxy.sock"}, newDevices(m.Addr, m.Switch)
 	cfg.Ingress, cfg.Overlay = m.ports, egressLinks{cfg.Overlay, m.ports}
 	cfg.Backends, cfg.Outside = &translations{}, m.outside()
