@@ -38,7 +38,8 @@ func runChaos(t *testing.T, o chaos.Options, flags string) chaos.Report {
 	for _, p := range r.Problems {
 		t.Errorf("make chaos SEED=%d CHAOS=%s: %s", seed, flags, p)
 	}
-	if r.Rounds == 0 || r.Commands == 0 || r.Concurrent == 0 && !o.Deploys || r.Requests == 0 || r.Traces == 0 {
+	alone := r.Concurrent == 0 && !o.Deploys && !o.Data
+	if alone || min(r.Rounds, r.Commands, r.Requests, r.Traces) == 0 {
 		t.Errorf("nothing was done: %s", r)
 	}
 	return r

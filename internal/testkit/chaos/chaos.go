@@ -20,7 +20,8 @@
 // linearizable (shared.go).
 //
 // Long runs also have half-dead machines (halfdead.go), and rounds of deploys (deploys.go). In these, commands overlap
-// (episode.go), and an observer that doesn't ask Shoal checks what each has said (sight.go, writers.go).
+// (episode.go), and an observer that doesn't ask Shoal checks what each has said (sight.go, writers.go). In
+// rounds of data, services write to each kind of mount, and package records judges them (data.go).
 //
 // A lab with the mesh has nodes behind NATs, and further faults (mesh.go). The mesh must repair
 // each of these in time (repair.go), and send no plain packet (capture.go).
@@ -32,6 +33,7 @@ package chaos
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -66,10 +68,12 @@ type Options struct {
 	LeaderFaults []string
 	// Deploys makes every round one of deploys. Otherwise every second round of a long run is.
 	Deploys bool
+	// Data makes every round one of data. Otherwise every fourth round of a long run is.
+	Data bool
 }
 
 // long reports whether a run has time for half-dead machines and rounds of deploys.
-func (o Options) long() bool { return o.Deploys || o.Duration >= disasterAfter }
+func (o Options) long() bool { return o.Deploys || o.Data || o.Duration >= disasterAfter }
 
 // needsDisks reports whether a run can have a fault that needs the lab's disks, and whether it was asked for one.
 func (o Options) needsDisks() (needs, asked bool) {
@@ -86,6 +90,8 @@ type Report struct {
 	Repairs, Packets int
 	// Looks counts how often the observer has looked at a service.
 	Looks int
+	// Records counts those that rounds of data have written and checked.
+	Records int
 	// Problems are promises that were not kept, each with where and how.
 	Problems []string
 }
@@ -97,6 +103,9 @@ func (r Report) String() string {
 	}
 	if r.Looks > 0 {
 		mesh += fmt.Sprintf("%d looks, ", r.Looks)
+	}
+	if r.Records > 0 {
+		mesh += fmt.Sprintf("%d records, ", r.Records)
 	}
 	return fmt.Sprintf("%d rounds, %d commands (%d refused, %d left open), %d faults, "+
 		"%d concurrent commands, %s%d requests and %d traces checked: %d problems",
@@ -155,12 +164,16 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 			return Report{}, fmt.Errorf("fault %q is only for labs %s: leave it out, or use such a lab", k.name, k.labs)
 		}
 	}
+	if o.Data && o.Deploys {
+		return Report{}, errors.New("a round is one of data or one of deploys: ask for one kind")
+	}
 	names, left := Kinds()
 	for _, name := range o.Faults {
 		if !slices.Contains(names, name) && left[name] == "" {
 			return Report{}, fmt.Errorf("no such fault: %q: use %s", name, strings.Join(names, ", "))
 		}
-		if (name == lateBoot || slices.Contains(userFaults, name)) && !o.long() {
+		ofDeploys := name == lateBoot || slices.Contains(userFaults, name)
+		if ofDeploys && (o.Data || !o.long()) {
 			return Report{}, fmt.Errorf("fault %q needs rounds of deploys: ask for these, or run for %s or more", name, disasterAfter)
 		}
 	}
@@ -205,9 +218,12 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 		// Of each round by itself: how the one before ended does not change it.
 		w.rng = rand.New(rand.NewPCG(o.Seed, uint64(r)))
 		w.say("round %d", r)
-		if o.Deploys || o.long() && r%2 == 0 && len(o.LeaderFaults) == 0 {
+		switch mixed := o.long() && len(o.LeaderFaults) == 0 && !o.Deploys; {
+		case o.Data, mixed && r%4 == 3 && w.lab.Containerd != 0:
+			w.dataRound(ctx)
+		case o.Deploys, mixed && r%2 == 0:
 			w.deployRound(ctx)
-		} else {
+		default:
 			w.round(ctx)
 		}
 		if len(w.Problems) == 0 && ctx.Err() == nil && len(o.LeaderFaults) == 0 {

@@ -31,16 +31,21 @@ func (w *world) loadImage(ctx context.Context) error {
 	if w.lab.Containerd == 0 {
 		return nil
 	}
+	return w.load(ctx, image, map[string]any{})
+}
+
+// load gives every node an image of whoami, with more in its configuration.
+func (w *world) load(ctx context.Context, name string, config map[string]any) error {
+	config["Cmd"] = []string{"/whoami"}
 	program, err := os.ReadFile(w.whoami())
 	if err != nil {
 		return err
 	}
-	made, err := imagefile.New(runtime.GOARCH, map[string]any{"Cmd": []string{"/whoami"}},
-		imagefile.File{Name: "whoami", Mode: 0o755, Data: program})
+	made, err := imagefile.New(runtime.GOARCH, config, imagefile.File{Name: "whoami", Mode: 0o755, Data: program})
 	if err != nil {
 		return err
 	}
-	archive, err := made.Archive(image)
+	archive, err := made.Archive(name)
 	if err != nil {
 		return err
 	}

@@ -34,6 +34,7 @@ func main() {
 	dataPath := flag.String("data-path", "", "VIP data path: ipvs, nft or auto")
 	mesh := flag.Bool("mesh", false, "use a cluster with the mesh, and put three nodes behind NATs")
 	deploys := flag.Bool("deploys", false, "make every round one of overlapping deploys, which an observer checks")
+	data := flag.Bool("data", false, "make every round one of services with data, whose records an observer checks")
 	keep := flag.Bool("keep", false, "leave the lab when something was found")
 	flag.Parse()
 	if *seed == 0 {
@@ -48,7 +49,7 @@ func main() {
 		fmt.Printf("left out: fault %s: %s\n", name, why)
 	}
 	o := chaos.Options{Seed: *seed, Duration: time.Duration(*minutes * float64(time.Minute)), Rounds: *rounds, Nodes: *nodes, Bin: dir,
-		Name: fmt.Sprintf("chaos%d", os.Getpid()%1_000_000), DataPath: *dataPath, Mesh: *mesh, Deploys: *deploys, Keep: *keep, Out: os.Stdout}
+		Name: fmt.Sprintf("chaos%d", os.Getpid()%1_000_000), DataPath: *dataPath, Mesh: *mesh, Deploys: *deploys, Data: *data, Keep: *keep, Out: os.Stdout}
 	if *faults != "" {
 		o.Faults = strings.Split(*faults, ",")
 	}

@@ -12,6 +12,7 @@
 // Variables make it a version of a service. WHOAMI_VERSION is in each answer. After
 // WHOAMI_CRASH_AFTER or WHOAMI_DONE_AFTER it exits, with 1 or 0. It logs its start and
 // that exit to the file WHOAMI_JOURNAL, and a write at the interval WHOAMI_WRITE_EVERY.
+// With WHOAMI_RECORDS it is also the server of internal/testkit/app, with its files below that directory.
 package main
 
 import (
@@ -47,6 +48,10 @@ func main() {
 	udpAddr := flag.String("udp", ":9000", "UDP address; empty: none")
 	tcpAddr := flag.String("tcp", ":9000", "TCP line echo address; empty: none")
 	flag.Parse()
+	if root := os.Getenv("WHOAMI_RECORDS"); root != "" {
+		go func() { _ = run(*httpAddr, *udpAddr, *tcpAddr) }() // it only listens, and ends with the process
+		os.Exit(keepRecords(root))
+	}
 	if err := run(*httpAddr, *udpAddr, *tcpAddr); err != nil {
 		fmt.Fprintln(os.Stderr, "whoami:", err)
 		os.Exit(1)
