@@ -84,6 +84,7 @@ func (m *member) list() partlist.List {
 		m.keys,
 		checks.PlainPorts,
 		checks.Subnets(cfg.HostRoutes),
+		report.Resolvers(cfg.Resolvers),
 		m.paths.CheckMTU,
 		m.paths.CheckCards,
 		m.plain,

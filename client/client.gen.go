@@ -987,6 +987,7 @@ type SpreadError = plain.SpreadError
 //
 //	// Look returns how far a service is, given all of its tasks. It fails if an update ended
 //	// otherwise than asked for, if another version has taken its place, or if replicas are no longer restarted.
+//	// Unless the service was only scaled, it also fails if another program answers at a published port.
 //	func (t *Tracker) Look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, error)
 type Tracker = plain.Tracker
 

@@ -118,7 +118,7 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 	})
 	s.Authority = add(m, trust.New(h, cfg.Node, s.Nodes, monitor))
 	s.Networks = networks.New(h, s.Steps, cfg.HostRoutes)
-	s.Networks.Resolvers.Own = cfg.Resolvers
+	s.Networks.Resolvers = add(m, &networks.Resolvers{Own: cfg.Resolvers})
 	s.Services = services.New(h, found, s.Routes)
 	s.Containers = attached.New(h, s.Services, s.Networks)
 	s.Blobs = blobs.New(h)

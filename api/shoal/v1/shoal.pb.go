@@ -11797,7 +11797,6 @@ type UpdateServiceRequest struct {
 	Promote       bool                   `protobuf:"varint,96,opt,name=promote,proto3" json:"promote,omitempty"`                       // finish the update that a canary began
 	Rebalance     bool                   `protobuf:"varint,6,opt,name=rebalance,proto3" json:"rebalance,omitempty"`                    // have replicas replaced until they are spread as new ones would be
 	RoutesFrom    []string               `protobuf:"bytes,7,rep,name=routes_from,json=routesFrom,proto3" json:"routes_from,omitempty"` // services that lose the routes of spec in the same step
-	Rules         string                 `protobuf:"bytes,8,opt,name=rules,proto3" json:"rules,omitempty"`                             // instead of all else: current or kept, see Service.rules
 	Run           bool                   `protobuf:"varint,170,opt,name=run,proto3" json:"run,omitempty"`                              // instead of all else: run the job now
 	Restore       bool                   `protobuf:"varint,171,opt,name=restore,proto3" json:"restore,omitempty"`                      // spec is a former one, so a job gets it without a run
 	unknownFields protoimpl.UnknownFields
@@ -11895,13 +11894,6 @@ func (x *UpdateServiceRequest) GetRoutesFrom() []string {
 		return x.RoutesFrom
 	}
 	return nil
-}
-
-func (x *UpdateServiceRequest) GetRules() string {
-	if x != nil {
-		return x.Rules
-	}
-	return ""
 }
 
 func (x *UpdateServiceRequest) GetRun() bool {
@@ -16612,6 +16604,7 @@ type ReportRequest struct {
 	MeshWaits       string                   `protobuf:"bytes,142,opt,name=mesh_waits,json=meshWaits,proto3" json:"mesh_waits,omitempty"`                                                      // why the node can't move into the mesh
 	DiskFault       string                   `protobuf:"bytes,175,opt,name=disk_fault,json=diskFault,proto3" json:"disk_fault,omitempty"`                                                      // see NodeInfo
 	Storage         map[string]*TaskStorage  `protobuf:"bytes,200,rep,name=storage,proto3" json:"storage,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by the task's ID; only changed ones
+	Resolvers       []string                 `protobuf:"bytes,201,rep,name=resolvers,proto3" json:"resolvers,omitempty"`                                                                       // the addresses of the other machines that it asks for names
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -16971,6 +16964,13 @@ func (x *ReportRequest) GetDiskFault() string {
 func (x *ReportRequest) GetStorage() map[string]*TaskStorage {
 	if x != nil {
 		return x.Storage
+	}
+	return nil
+}
+
+func (x *ReportRequest) GetResolvers() []string {
+	if x != nil {
+		return x.Resolvers
 	}
 	return nil
 }
@@ -17622,7 +17622,6 @@ type VolumeCopy struct {
 	Home          bool                   `protobuf:"varint,10,opt,name=home,proto3" json:"home,omitempty"`                           // replicas return to it, also those of a service that is created again
 	Imported      bool                   `protobuf:"varint,11,opt,name=imported,proto3" json:"imported,omitempty"`                   // in a node's list only: a user has imported it since the last list
 	Away          string                 `protobuf:"bytes,12,opt,name=away,proto3" json:"away,omitempty"`                            // why its node can't be reached, like "is down"; empty: it can
-	Earlier       bool                   `protobuf:"varint,13,opt,name=earlier,proto3" json:"earlier,omitempty"`                     // all of its writers keep the rules of an earlier version
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -17739,13 +17738,6 @@ func (x *VolumeCopy) GetAway() string {
 		return x.Away
 	}
 	return ""
-}
-
-func (x *VolumeCopy) GetEarlier() bool {
-	if x != nil {
-		return x.Earlier
-	}
-	return false
 }
 
 // VolumeMove takes volumes, and the replicas that write to them, to another node (spec.VolumeMove).
@@ -30233,7 +30225,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x19\n" +
 	"\arestore\x18\xab\x01 \x01(\bR\arestore\"D\n" +
 	"\x15CreateServiceResponse\x12+\n" +
-	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"\x85\x03\n" +
+	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"\xf5\x02\n" +
 	"\x14UpdateServiceRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12)\n" +
@@ -30244,11 +30236,10 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\apromote\x18` \x01(\bR\apromote\x12\x1c\n" +
 	"\trebalance\x18\x06 \x01(\bR\trebalance\x12\x1f\n" +
 	"\vroutes_from\x18\a \x03(\tR\n" +
-	"routesFrom\x12\x14\n" +
-	"\x05rules\x18\b \x01(\tR\x05rules\x12\x11\n" +
+	"routesFrom\x12\x11\n" +
 	"\x03run\x18\xaa\x01 \x01(\bR\x03run\x12\x19\n" +
 	"\arestore\x18\xab\x01 \x01(\bR\arestoreB\v\n" +
-	"\t_replicas\"D\n" +
+	"\t_replicasJ\x04\b\b\x10\t\"D\n" +
 	"\x15UpdateServiceResponse\x12+\n" +
 	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\")\n" +
 	"\x13ListServicesRequest\x12\x12\n" +
@@ -30588,7 +30579,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xf9\x13\n" +
+	"\aprimary\x18\x03 \x01(\bR\aprimary\"\x98\x14\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
 	"\x05tasks\x18\x02 \x03(\v2\".shoal.v1.ReportRequest.TasksEntryR\x05tasks\x12\x1d\n" +
@@ -30648,7 +30639,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"mesh_waits\x18\x8e\x01 \x01(\tR\tmeshWaits\x12\x1e\n" +
 	"\n" +
 	"disk_fault\x18\xaf\x01 \x01(\tR\tdiskFault\x12?\n" +
-	"\astorage\x18\xc8\x01 \x03(\v2$.shoal.v1.ReportRequest.StorageEntryR\astorage\x1aN\n" +
+	"\astorage\x18\xc8\x01 \x03(\v2$.shoal.v1.ReportRequest.StorageEntryR\astorage\x12\x1d\n" +
+	"\tresolvers\x18\xc9\x01 \x03(\tR\tresolvers\x1aN\n" +
 	"\n" +
 	"TasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
@@ -30725,7 +30717,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06permit\x18\x03 \x01(\fR\x06permit\x12\x16\n" +
 	"\x06worker\x18\x04 \x01(\tR\x06worker\x12#\n" +
 	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\x12\x1b\n" +
-	"\tpulled_ms\x18\x06 \x01(\x03R\bpulledMs\"\xc2\x02\n" +
+	"\tpulled_ms\x18\x06 \x01(\x03R\bpulledMs\"\xae\x02\n" +
 	"\n" +
 	"VolumeCopy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -30741,8 +30733,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04home\x18\n" +
 	" \x01(\bR\x04home\x12\x1a\n" +
 	"\bimported\x18\v \x01(\bR\bimported\x12\x12\n" +
-	"\x04away\x18\f \x01(\tR\x04away\x12\x18\n" +
-	"\aearlier\x18\r \x01(\bR\aearlier\"\x8c\x03\n" +
+	"\x04away\x18\f \x01(\tR\x04awayJ\x04\b\r\x10\x0e\"\x8c\x03\n" +
 	"\n" +
 	"VolumeMove\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +

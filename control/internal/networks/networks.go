@@ -22,12 +22,12 @@ type Networks struct {
 	h          *leader.Host
 	steps      *encryptionleader.Steps
 	hostRoutes func() []netip.Prefix
-	Resolvers  Resolvers
+	Resolvers  *Resolvers
 }
 
 // New returns Networks. No new subnet overlaps one of hostRoutes.
 func New(h *leader.Host, steps *encryptionleader.Steps, hostRoutes func() []netip.Prefix) *Networks {
-	return &Networks{h: h, steps: steps, hostRoutes: hostRoutes}
+	return &Networks{h: h, steps: steps, hostRoutes: hostRoutes, Resolvers: &Resolvers{}}
 }
 
 // FromRequest returns the network that a request asks for.
