@@ -209,7 +209,8 @@ func (m *member) buildTasks(id identity.Identity) {
 	})
 	m.tasks = runner.New(runner.Config{
 		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: id.DataPath(), HostMoved: id.Moved,
-		Probed: m.paths.Probed, Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: m.cfg.examiner(),
+		HeldPort: func(task string) error { return m.data.HeldPort(task) },
+		Probed:   m.paths.Probed, Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: m.cfg.examiner(),
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
 		Docker: m.cfg.Docker, DockerSocket: m.cfg.DockerSocket, DockerGroup: m.cfg.SocketGroup,
 		AwaitRequests: m.open.Wait, Checkpoint: m.cache.Save, Farthest: m.g.Distances().Farthest,

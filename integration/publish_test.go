@@ -212,6 +212,7 @@ func TestAForeignProgramKeepsItsPort(t *testing.T) {
 		return nil
 	})
 	s.ok("node1", "shoal net create app")
+	s.fails("node1", "port 8120/tcp is held by whoami", "shoal run -d --name c1 --node node2 --network app -p 8120:80 -- sleep 1000")
 	const refusal = "another program answers at its published port on node2: port 8120/tcp is held by whoami"
 	s.fails("node1", refusal, "shoal svc create -q --name web --replicas 2 --network app -p 8120:80 -- "+bin+"/whoami")
 	// Whoever manages the service is told, on whatever node: when it is made, and as

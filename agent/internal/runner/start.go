@@ -38,6 +38,9 @@ func (r *runner) announceFirst(ctx context.Context, t spec.Task, sb spec.Sandbox
 // startProgram waits for the task's network and for its restart delay, and then starts its program.
 func (r *runner) startProgram(ctx context.Context, t spec.Task) error {
 	err := r.whileWanted(ctx, wireSlowly, func(ctx context.Context) error { return r.node.Wired(ctx, t) })
+	if err == nil && t.Service == "" && r.cfg.HeldPort != nil {
+		err = r.cfg.HeldPort(t.ID)
+	}
 	if err != nil && r.unwanted() == "" {
 		return err
 	}

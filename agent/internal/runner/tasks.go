@@ -85,6 +85,8 @@ type Config struct {
 	// HostMoved is set if the node has had another HostAddr.
 	HostMoved bool
 	Search    func() []string // returns the node's search domains
+	// HeldPort returns an error if another program has a port that a task publishes. It may be nil.
+	HeldPort func(task string) error
 	// Probed waits until it is known which nodes this one reaches. It may be nil.
 	Probed func(context.Context) error
 	// Farthest returns the round trip to the farthest node of the mesh, or 0 if all are near. It may be nil.
