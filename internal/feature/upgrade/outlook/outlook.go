@@ -71,6 +71,8 @@ var finders = []struct {
 	{levels.V1_2, "open-routes", Cluster.openRoutes},
 	{levels.V1_2, "attachable", Cluster.guestNetworks},
 	{levels.V1_2, "worker-containers", Cluster.workersContainers},
+	{levels.V1_2, "own-bridge", Cluster.containersOnDefault},
+	{levels.V1_2, "leaves-default", eachService(Cluster.leavesDefault)},
 	{levels.V1_2, "other-images", eachTeam(Cluster.othersImages)},
 }
 
