@@ -84,8 +84,8 @@ type ManagerConfig struct {
 	HostRoutes func() []netip.Prefix
 	// Resolvers returns those of this machine, which subnets from the pools avoid. It may be nil.
 	Resolvers func() []netip.Addr
-	Log        *slog.Logger
-	Tuning     Tuning
+	Log       *slog.Logger
+	Tuning    Tuning
 	// DefaultIssuer is the ACME directory for routes in a cluster that has chosen none; empty: the cluster's CA.
 	DefaultIssuer string
 	// DNSCommand is the program that sets the records of DNS challenges; empty: there is none.

@@ -119,7 +119,7 @@ func (s *store) copySnapshots(from *store) error {
 	}
 	needed := newestSnapshot(from.snaps)
 	_, trans := raft.NewInmemTransport("") // only for how addresses are written
-	copied := map[entryID]bool{} // two copies of one entry's snapshots can get the same name
+	copied := map[entryID]bool{}           // two copies of one entry's snapshots can get the same name
 	for _, m := range slices.Backward(metas) {
 		id := entryID{m.Term, m.Index}
 		if copied[id] {

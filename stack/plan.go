@@ -18,7 +18,6 @@ import (
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
-	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/rollout"
@@ -622,10 +621,6 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 	}
 	if err := out.Validate(); err != nil {
 		return out, nil, v.located(err)
-	}
-	covered, _ := imagecheck.Volumes(ctx, p.c, api.ServiceSpec(out))
-	for _, w := range covered {
-		warnings = append(warnings, w.String())
 	}
 	if err := out.ValidateCanary(); v.Canary != nil && err != nil {
 		return out, nil, v.located(fmt.Errorf("%s asks for a canary, but %w", shoalPath, err))

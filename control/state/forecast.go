@@ -14,6 +14,7 @@ type Forecast struct {
 	routes   []spec.Route
 	replicas int
 	members  bool
+	kept     []spec.Storage
 	healthy  []int // slots
 	down     []outage
 	names    map[int]string // of the replicas that are down, by slot
@@ -30,6 +31,11 @@ func (q Data) Forecast(ref string) Forecast {
 	}
 	v := whole.oldVersion()
 	f := Forecast{routes: whole.Spec.Routes, replicas: v.Spec.Replicas, members: v.hasMembers(), names: map[int]string{}}
+	for _, t := range v.tasks {
+		if len(f.kept) == 0 {
+			f.kept = v.inheritance(t.Slot)
+		}
+	}
 	for _, o := range q.p.outages(v, nil) {
 		if o.slot != 0 {
 			f.down, f.names[o.slot] = append(f.down, o), q.p.replicaName(v, o.slot)
@@ -46,7 +52,7 @@ func (q Data) Forecast(ref string) Forecast {
 
 // Warnings returns what the user should know of the change that has led to v.
 func (f Forecast) Warnings(v *spec.Service) []string {
-	return slices.Concat(routeoptions.Opened(f.routes, v.Spec.Routes), f.outages(v))
+	return slices.Concat(routeoptions.Opened(f.routes, v.Spec.Routes), f.outages(v), keptWarnings(f.kept, v))
 }
 
 func (f Forecast) outages(v *spec.Service) (out []string) {
@@ -65,13 +71,9 @@ func (f Forecast) outages(v *spec.Service) (out []string) {
 	if !v.Update.Active() || policy.Order != spec.StopFirst || policy.Parallelism == 0 || len(down) < policy.Parallelism {
 		return out
 	}
-	which := f.names[down[0].slot] + " " + down[0].what
-	switch {
-	case !v.HasEarlierRules() && (f.members || v.Spec.Replicas >= f.replicas):
-		out = append(out, fmt.Sprintf("%s, and the update replaces no other replica until that one runs: see 'shoal svc ps %s'",
-			which, v.Spec.Name))
-	case v.HasEarlierRules() && f.members:
-		out = append(out, which+", and the update stops other replicas all the same, which may cost their quorum")
+	if f.members || v.Spec.Replicas >= f.replicas {
+		out = append(out, fmt.Sprintf("%s %s, and the update replaces no other replica until that one runs: see 'shoal svc ps %s'",
+			f.names[down[0].slot], down[0].what, v.Spec.Name))
 	}
 	return out
 }

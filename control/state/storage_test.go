@@ -96,7 +96,6 @@ func TestSuccessorInheritsUnnamedVolumes(t *testing.T) {
 		}
 		t.Run(how, func(t *testing.T) {
 			d := newDisks(t, 3)
-			d.strict = false
 			id := d.database("db", 1, stateless)
 			d.tell(id, imageVolume)
 			first, home := d.only(id)

@@ -20,6 +20,9 @@ type updater struct {
 
 // policy is how the tasks of a service are replaced now.
 func policy(v *service) spec.UpdateConfig {
+	if v.storage != nil {
+		return v.Policy(v.Update.Back())
+	}
 	if v.Update.Back() {
 		return v.InForce(v.Spec.RollbackPolicy())
 	}

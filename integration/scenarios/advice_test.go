@@ -11,13 +11,10 @@ import (
 
 const (
 	needsPackets = "its state needs the kernel's packets or sockets"
-	spansDays    = "its state needs an upgrade"
 )
 
 // unfollowed says why no scenario follows a proposed command.
 var unfollowed = map[advice.Command]string{
-	advice.AdoptRules:       spansDays,
-	advice.KeepRules:        spansDays,
 	advice.AllowTo:          needsPackets,
 	advice.ConnectTask:      needsPackets,
 	advice.ConnectService:   needsPackets,

@@ -76,7 +76,8 @@ func holdings(ctx context.Context, own rpc.ControlClient) ([]*shoalv1.Task, []*s
 	}), nil
 }
 
-func isBridge(n *shoalv1.Network) bool { return spec.IsNodeBridge(n.GetName(), n.GetNode())
+func isBridge(n *shoalv1.Network) bool {
+	return spec.IsNodeBridge(n.GetName(), n.GetNode())
 }
 
 // Holdings names the containers and networks that a node on its own has; "" if it has none.

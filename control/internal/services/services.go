@@ -98,15 +98,11 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 	if cmd.Promote && changes {
 		return nil, leader.Invalid(errors.New("promoting a canary can't be combined with another change"))
 	}
-	cmd.Rules = req.GetRules()
-	if cmd.Rules != "" && (changes || cmd.Promote) {
-		return nil, leader.Invalid(errors.New("the choice of a service's rules can't be combined with another change"))
-	}
 	cmd.Run = req.GetRun()
-	if cmd.Run && (changes || cmd.Promote || cmd.Rules != "") {
+	if cmd.Run && (changes || cmd.Promote) {
 		return nil, leader.Invalid(errors.New("running a job can't be combined with another change"))
 	}
-	if !changes && !cmd.Promote && cmd.Rules == "" && !cmd.Run {
+	if !changes && !cmd.Promote && !cmd.Run {
 		return nil, leader.Invalid(errors.New("update of a service: neither a spec nor replicas are given"))
 	}
 	if s.h.Level() >= levels.Updates { // managers of before don't know the field

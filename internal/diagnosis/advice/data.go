@@ -31,9 +31,3 @@ var (
 	StopUsers      = define("stop-users", "svc scale %s")
 	RemoveNeeded   = define("remove-needed", "volume rm --force --node %s %s")
 )
-
-// For a service that an earlier version has created.
-var (
-	AdoptRules = define("adopt-rules", "upgrade check")
-	KeepRules  = define("keep-rules", "upgrade check")
-)

@@ -29,8 +29,3 @@ func VolumesOf(ctx context.Context, c *client.Client, node, image string) ([]str
 	err = json.Unmarshal(resp.GetConfig(), &parsed)
 	return slices.Sorted(maps.Keys(parsed.Config.Volumes)), err
 }
-
-// Volumes has no warnings.
-func Volumes(context.Context, *client.Client, *shoalv1.ServiceSpec) ([]Warning, bool) {
-	return nil, true
-}
