@@ -38,6 +38,8 @@ type Asker struct {
 	// instead of the node's.
 	Upstreams []netip.AddrPort
 	Netns     string
+	// OwnNetwork: the task may change its routes and rules, as a VPN does. So the node's resolvers are asked in Netns, too.
+	OwnNetwork bool
 	// Beside, if set, returns a name server in Netns that knows the task's networks of another
 	// program, or an invalid address. It is asked before any resolver.
 	Beside func() netip.AddrPort

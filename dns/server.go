@@ -73,7 +73,8 @@ type Server struct {
 	forward  *forwarder
 	forwards *turns // questions being forwarded
 	metrics  *metrics
-	buffers  sync.Pool // *[]byte of maxUDP
+	beyond   func() []netip.AddrPort // the node's resolvers that are other machines
+	buffers  sync.Pool               // *[]byte of maxUDP
 }
 
 // NewServer returns a Server, which must be closed. Questions wait for its first
@@ -95,6 +96,7 @@ func NewServer(cfg Config) *Server {
 		cfg.Reachable = routed
 	}
 	s := &Server{cfg: cfg, forward: newForwarder(cfg), forwards: newTurns(maxForwards, taskForwards), ready: make(chan struct{})}
+	s.beyond = beyond(cfg.Upstreams, Upstreams(stubConf))
 	s.metrics = newMetrics(s)
 	s.forward.metrics = s.metrics
 	s.buffers.New = func() any { b := make([]byte, maxUDP); return &b }
@@ -477,6 +479,9 @@ func (s *Server) resolvers(a *Asker, req, m *mdns.Msg) (*mdns.Msg, *upstreams) {
 		up = &upstreams{servers: s.cfg.Upstreams()}
 		if a.NoForward {
 			return negative(m, mdns.RcodeNameError, "."), nil
+		}
+		if reached := s.fromTask(a); len(reached) > 0 {
+			up = &upstreams{servers: reached, netns: a.Netns}
 		}
 	}
 	if len(up.servers) == 0 {

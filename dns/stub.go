@@ -12,6 +12,16 @@ const stubConf = "/run/systemd/resolve/resolv.conf"
 // address it gives those of systemd-resolved, if that runs.
 func Beyond(path string) func() []netip.AddrPort { return beyond(Upstreams(path), Upstreams(stubConf)) }
 
+// fromTask returns those of the node's resolvers that are asked from a task's namespace.
+func (s *Server) fromTask(a *Asker) []netip.AddrPort {
+	if !a.OwnNetwork {
+		return nil
+	}
+	return slices.DeleteFunc(s.beyond(), func(at netip.AddrPort) bool {
+		return at.Addr().Is6() && (!a.IPv6 || at.Addr().IsLinkLocalUnicast())
+	})
+}
+
 func beyond(listed, behindStub func() []netip.AddrPort) func() []netip.AddrPort {
 	local := func(a netip.AddrPort) bool { return a.Addr().IsLoopback() }
 	return func() []netip.AddrPort {

@@ -70,7 +70,7 @@ func (r *runner) asker() names.Task {
 	t := r.task
 	a := names.Task{ID: t.ID, Host: r.cfg.HostAddr, Netns: r.ns, Port: r.dnsPort, NDots: ndots(t.Spec.DNSOptions),
 		Service: t.Service, Node: t.Node, NoForward: true, Docker: t.Spec.Owner.Kind == spec.OwnerDocker, Search: r.search,
-		ExtraHosts: extraHosts(t.Spec, r.cfg.HostAddr), Project: t.Project()}
+		ExtraHosts: extraHosts(t.Spec, r.cfg.HostAddr), Project: t.Project(), OwnNetwork: t.Spec.NetAdmin()}
 	// The description of a container of Docker Engine has its ID as an alias.
 	a.Undescribed = a.Docker && !slices.ContainsFunc(t.Attachments, func(at spec.Attachment) bool { return len(at.Aliases) > 0 })
 	for _, at := range withoutIPv6(t.Spec, t.Attachments) {

@@ -35,6 +35,7 @@ type Task struct {
 
 	Project     string `json:"project,omitempty"`
 	Undescribed bool   `json:"undescribed,omitempty"`
+	OwnNetwork  bool   `json:"own_network,omitempty"`
 }
 
 // Host is a DNS server with the tasks that it serves.
@@ -63,7 +64,7 @@ func NewHost(cfg dns.Config, docker func(Task) netip.AddrPort) *Host {
 func (h *Host) askerOf(t Task) *dns.Asker {
 	a := &dns.Asker{Task: t.ID, Service: t.Service, Networks: t.Networks, NoForward: t.NoForward, IPv6: t.IPv6,
 		Upstreams: t.Upstreams, Netns: t.Netns, Links: t.Links, Node: t.Node, Near: t.Near, Host: t.Host, NDots: t.NDots, Search: t.Search,
-		ExtraHosts: t.ExtraHosts, Project: t.Project, Undescribed: t.Undescribed}
+		ExtraHosts: t.ExtraHosts, Project: t.Project, Undescribed: t.Undescribed, OwnNetwork: t.OwnNetwork}
 	if t.Docker && h.docker != nil {
 		a.Beside = func() netip.AddrPort { return h.docker(t) }
 	}
