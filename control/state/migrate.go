@@ -8,5 +8,4 @@ var migrations = []func(*State){
 	migrateVolumes,
 	keepGuests,
 	markOpenRoutes,
-	joinNodeBridges,
 }

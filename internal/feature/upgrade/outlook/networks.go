@@ -20,9 +20,9 @@ func (c Cluster) containersOnDefault() (out []Change) {
 		if t.Service == "" && t.Docker != "" && slices.ContainsFunc(t.Attachments, onDefault) {
 			out = append(out, Change{
 				Kind: "container", Name: t.Name,
-				Text: "it stays on the network default, but if it is created anew, it reaches only the containers of its node",
-				Hint: "If it talks to services or to other nodes, give it --network with an attachable overlay. Otherwise, close its " +
-					"ports to them after the upgrade with 'docker network disconnect default " + t.ID + "' on its node.",
+				Text: "it stays on the network default. New containers are on their node's own bridge, where they don't reach it",
+				Hint: "After the upgrade, run 'docker network connect bridge " + t.ID + "' on its node. If it talks to services or " +
+					"to other nodes, give its successor --network with an attachable overlay.",
 			})
 		}
 	}
