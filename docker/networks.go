@@ -29,6 +29,9 @@ var lanOptions = []string{spec.OptParent, spec.OptMacvlanMode, spec.OptIPVLANMod
 // ToNetwork is a network as Docker's clients ask for it, in Shoal's words. The error is
 // [ErrUnsupported] if Shoal lacks what is asked for. [FitNetwork] returns the warnings.
 func ToNetwork(in network.CreateRequest) (*shoalv1.CreateNetworkRequest, error) {
+	if r := CheckNetworkOptions(in.Options, in.Internal); r != nil {
+		return nil, unsupported("%s", r.Text)
+	}
 	in, _ = FitNetwork(in)
 	out := &shoalv1.CreateNetworkRequest{Name: in.Name, Driver: cmp.Or(in.Driver, spec.DriverBridge), Labels: in.Labels, Internal: in.Internal, Options: maps.Clone(in.Options)}
 	switch {
@@ -155,14 +158,14 @@ func multicastOptions(all map[string]string) map[string]string {
 
 // FitAttachments returns the networks of a service, with the cluster's default network in place of two networks
 // that only a swarm has. These are each node's bridge, and the ingress network, which carries the published ports
-// of a service whose own networks are internal or on the LAN. find tells whether a network exists, and whether it is
-// one of these.
-func FitAttachments(in []swarm.NetworkAttachmentConfig, publishes bool, find func(ref string) (exists, internal bool),
+// of a service whose own networks are on the LAN. find tells whether a network exists, and whether it is on the LAN.
+func FitAttachments(in []swarm.NetworkAttachmentConfig, publishes bool, find func(ref string) (exists, onLAN bool),
 ) (out []swarm.NetworkAttachmentConfig, warnings []string) {
 	closed := len(in) > 0
 	for _, a := range in {
-		exists, internal := find(a.Target)
-		if closed = closed && internal; a.Target == spec.DriverBridge && !exists {
+		exists, onLAN := find(a.Target)
+		closed = closed && onLAN
+		if a.Target == spec.DriverBridge && !exists {
 			warnings = append(warnings, fmt.Sprintf("network %s stands in for Docker's network %s: it spans all nodes",
 				spec.DefaultNetwork, a.Target))
 			a.Target = spec.DefaultNetwork
@@ -171,7 +174,7 @@ func FitAttachments(in []swarm.NetworkAttachmentConfig, publishes bool, find fun
 	}
 	if closed && publishes {
 		warnings = append(warnings, fmt.Sprintf("it also joins network %s, because published ports need a network "+
-			"that isn't internal: name another one to use instead", spec.DefaultNetwork))
+			"that isn't on the LAN: name another one to use instead", spec.DefaultNetwork))
 		out = append(out, swarm.NetworkAttachmentConfig{Target: spec.DefaultNetwork})
 	}
 	return out, warnings

@@ -181,7 +181,7 @@ networks:
   closed: {external: true}
   local: {driver: bridge}
   own: {attachable: true, labels: {a: b}, driver_opts: {com.docker.network.driver.mtu: "1400"}, ipam: {config: [{subnet: 10.89.0.0/24}]}}`)
-	f.deploy("--dry-run", 0, "it also joins network default")
+	f.deploy("--dry-run", 0, "network default stands in")
 	f.ok("node1", "docker -H unix://%s/run/docker.sock stack deploy --resolve-image never -c %s networks", f.Nodes()[0].Dir, file)
 	f.deploy("", 0, "Nothing has changed")
 }

@@ -41,18 +41,18 @@ func (o origin) adapt(s swarmService) (out swarm.ServiceSpec, warnings []string,
 	if len(t.Networks) == 0 {
 		t.Networks = s.Spec.Networks
 	}
-	internal := map[string]bool{} // by the names of the swarm's own networks
+	onLAN := map[string]bool{} // by the names of the swarm's own networks
 	for i, a := range t.Networks {
 		n := o.networks[a.Target]
 		t.Networks[i].Target = cmp.Or(n.Name, a.Target)
 		if n.Name != spec.DriverBridge {
-			internal[n.Name] = n.Internal || spec.OnLAN(n.Driver)
+			onLAN[n.Name] = spec.OnLAN(n.Driver)
 		}
 	}
 	publishes := out.EndpointSpec != nil && len(out.EndpointSpec.Ports) > 0
 	t.Networks, warnings = docker.FitAttachments(t.Networks, publishes, func(name string) (bool, bool) {
-		closed, exists := internal[name]
-		return exists, closed
+		lan, exists := onLAN[name]
+		return exists, lan
 	})
 	if publishes {
 		keepPorts(out.EndpointSpec.Ports, s.Endpoint.Ports)

@@ -1,7 +1,9 @@
 package stack
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
@@ -48,6 +50,22 @@ func (f *File) allows(stack string, s types.ServiceConfig, key string) ([]string
 		out = append(out, a.String())
 	}
 	return out, nil
+}
+
+// checkRulesStay fails if a deploy would take all rules of a list away, and so open the service. A forgotten file does that.
+func checkRulesStay(is *shoalv1.Service, want *spec.ServiceSpec) error {
+	lost := func(key string, rules []string) error {
+		return fmt.Errorf("the files have no %s, so the deploy would drop the rules %s, and allow everything: write them under that "+
+			"key; or remove them, and then the rule none, with the flag --%s-rm of 'shoal svc update'",
+			key, spec.Few(rules), strings.TrimPrefix(key, "x-"))
+	}
+	if rules := is.GetSpec().GetAllowFrom(); len(rules) > 0 && len(want.AllowFrom) == 0 {
+		return lost(allowFromKey, rules)
+	}
+	if rules := is.GetSpec().GetAllowTo(); len(rules) > 0 && len(want.AllowTo) == 0 {
+		return lost(allowToKey, rules)
+	}
+	return nil
 }
 
 // keepScope lets a rule go on naming a service of the stack that has left the file, for as long as that exists. Its bare name

@@ -296,6 +296,7 @@ func (d *deployment) sendOnce(ctx context.Context, v *servicePlan, take, leave [
 		return nil, err
 	}
 	req := &shoalv1.UpdateServiceRequest{Ref: is.GetId(), Version: is.GetVersion(), Spec: want, Canary: v.canaryOf(is)}
+	req.Restore = v.file != nil && v.file.former != nil
 	if gently && v.file != nil {
 		want.Routes = append(want.Routes, api.Routes(d.lent(is))...)
 	}
@@ -323,7 +324,7 @@ func (d *deployment) sendOnce(ctx context.Context, v *servicePlan, take, leave [
 		}
 	}
 	if is == nil {
-		return d.c.CreateService(ctx, want)
+		return d.c.CreateServiceBy(ctx, &shoalv1.CreateServiceRequest{Spec: want, Restore: req.GetRestore()})
 	}
 	return d.c.UpdateService(ctx, req)
 }

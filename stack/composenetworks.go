@@ -10,6 +10,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/reader"
 )
@@ -23,19 +24,16 @@ func (p *project) bridges() {
 	}
 }
 
-// bindingOption is the option of a network that gives the published ports of its services an address.
-const bindingOption = bridgeOption + "host_binding_ipv4"
-
-// portAddresses replaces bindingOption by the address of each port that has none.
+// portAddresses replaces docker.BindingOption by the address of each port that has none.
 func (p *project) portAddresses() {
 	networks := mapping(p.model["networks"])
 	for _, key := range slices.Sorted(maps.Keys(networks)) {
 		options := mapping(reader.Get(networks[key], "driver_opts"))
-		addr := options[bindingOption]
+		addr := options[docker.BindingOption]
 		if addr == nil {
 			continue
 		}
-		delete(options, bindingOption)
+		delete(options, docker.BindingOption)
 		for name, s := range p.services {
 			if !slices.Contains(p.namedNetworks(name), key) {
 				continue

@@ -46,7 +46,7 @@ func (p *posted) fitNetworks() {
 		t := &p.Services[i].TaskTemplate
 		t.Networks, _ = docker.FitAttachments(t.Networks, len(s.EndpointSpec.Ports) > 0, func(name string) (bool, bool) {
 			j := slices.IndexFunc(p.Networks, func(n network.CreateRequest) bool { return n.Name == name })
-			return j >= 0, j >= 0 && p.Networks[j].Internal
+			return j >= 0, false
 		})
 	}
 }

@@ -3,14 +3,13 @@ package stack
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/shoalnet/shoal/internal/base/ownnames"
+	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/reader"
 )
@@ -42,8 +41,7 @@ func (p *project) sandbox(name string, s map[string]any) error {
 func (f *File) checkGuards() error {
 	var errs []error
 	for _, name := range f.Project.ServiceNames() {
-		s := f.Project.Services[name]
-		errs = append(errs, f.located(name, f.checkUnwired(s)), f.located(name, checkHealthTest(s)), f.located(name, checkScheduleLabels(s)))
+		errs = append(errs, f.located(name, f.checkHostPorts(f.Project.Services[name])))
 	}
 	for _, key := range f.usedNetworks() {
 		errs = append(errs, f.checkNetworkOptions(key))
@@ -54,14 +52,20 @@ func (f *File) checkGuards() error {
 	return errors.Join(errs...)
 }
 
-// checkUnwired fails if a service would lose the network none, or the address of a port on the network host.
-func (f *File) checkUnwired(s types.ServiceConfig) error {
+// checkObeyed fails for the settings that Docker's socket refuses, too.
+func checkObeyed(s swarm.ServiceSpec) error {
+	if r := docker.CheckService(s); r != nil {
+		return wrong(r.Key, "%w", r)
+	}
+	return nil
+}
+
+// checkHostPorts fails if a service would lose the address of a port on the network host.
+func (f *File) checkHostPorts(s types.ServiceConfig) error {
 	for key := range s.Networks {
 		n := f.Project.Networks[key]
-		switch name := scoped("", key, n.Name, bool(n.External)); {
-		case name == spec.NoneNetwork && len(s.Networks) > 1:
-			return wrong("networks", "network none excludes all others: remove it, or the others")
-		case name == spec.HostNetwork && len(s.Networks) == 1 && slices.ContainsFunc(s.Ports, hasAddress):
+		onHost := scoped("", key, n.Name, bool(n.External)) == spec.HostNetwork
+		if onHost && len(s.Networks) == 1 && slices.ContainsFunc(s.Ports, hasAddress) {
 			return wrong("ports", "a port has an address, but on the network host the program chooses its addresses itself: "+
 				"remove the ports, or that network")
 		}
@@ -74,50 +78,11 @@ func hasAddress(p types.ServicePortConfig) bool {
 	return err == nil && !a.IsUnspecified()
 }
 
-// checkHealthTest fails for a test that would never run, so that a broken replica would count as healthy.
-func checkHealthTest(s types.ServiceConfig) error {
-	if s.HealthCheck == nil || len(s.HealthCheck.Test) == 0 {
-		return nil
-	}
-	if slices.Contains([]string{"CMD", "CMD-SHELL", "NONE"}, s.HealthCheck.Test[0]) {
-		return nil
-	}
-	return wrong("healthcheck.test", "the health check's test doesn't say how to run it: begin the list with CMD or CMD-SHELL")
-}
-
-// checkScheduleLabels fails if a service would run at other times than its labels say.
-func checkScheduleLabels(s types.ServiceConfig) error {
-	if s.Deploy == nil {
-		return nil
-	}
-	job := spec.ServiceSpec{Mode: scheduledMode(*s.Deploy).Mode}.Job()
-	if s.Deploy.Labels[ownnames.ScheduleLabel] != "" && !job {
-		return wrong("deploy.labels", "it has a schedule, but would run all the time: write 'mode: %s' under deploy", spec.ModeReplicatedJob)
-	}
-	paused := s.Deploy.Labels[ownnames.ScheduleLabel+"-paused"]
-	if _, err := strconv.ParseBool(paused); paused != "" && err != nil {
-		return wrong("deploy.labels", "label %s-paused is no boolean: write true or false", ownnames.ScheduleLabel)
-	}
-	return nil
-}
-
-// bridgeOption begins the options of Docker's bridges.
-const bridgeOption = "com.docker.network.bridge."
-
 // checkNetworkOptions fails for the options of Docker's bridges that close a network, and that Shoal lacks.
 func (f *File) checkNetworkOptions(key string) error {
 	n := f.Project.Networks[key]
-	if bool(n.External) || n.Internal {
-		return nil
-	}
-	for _, option := range slices.Sorted(maps.Keys(n.DriverOpts)) {
-		on, err := strconv.ParseBool(n.DriverOpts[option])
-		off := err == nil && !on
-		switch name := strings.TrimPrefix(option, bridgeOption); {
-		case name == "enable_ip_masquerade" && off, name == "inhibit_ipv4" && on:
-			return fmt.Errorf("%s: network %s: option %s is not supported, so its tasks would reach the outside: "+
-				"write 'internal: true', or remove the option", f.sources.Place("networks", key, "driver_opts", option), key, option)
-		}
+	if r := docker.CheckNetworkOptions(n.DriverOpts, n.Internal); r != nil && !bool(n.External) {
+		return fmt.Errorf("%s: network %s: %w", f.sources.Place("networks", key, "driver_opts", r.Key), key, r)
 	}
 	return nil
 }

@@ -28,10 +28,8 @@ func (c cluster) identified(s swarm.ServiceSpec) (out swarm.ServiceSpec, warning
 	if err := json.Unmarshal(b, &out); err != nil {
 		return out, nil, err
 	}
-	// Only the cluster knows whether an external network is internal.
-	publishes := out.EndpointSpec != nil && len(out.EndpointSpec.Ports) > 0
-	out.TaskTemplate.Networks, warnings = docker.FitAttachments(out.TaskTemplate.Networks, publishes, func(name string) (bool, bool) {
-		return c.networks[name] != nil, c.networks[name].GetInternal()
+	out.TaskTemplate.Networks, warnings = docker.FitAttachments(out.TaskTemplate.Networks, false, func(name string) (bool, bool) {
+		return c.networks[name] != nil, false // fitLANs has seen to the ports
 	})
 	for i := range out.TaskTemplate.Networks {
 		n := &out.TaskTemplate.Networks[i]

@@ -62,9 +62,9 @@ func fitLANs(in *swarm.ServiceSpec, now cluster, own []networkRequest) (warnings
 	}
 	in.TaskTemplate.Networks, warnings = docker.FitAttachments(nets, len(in.EndpointSpec.Ports) > 0, func(name string) (bool, bool) {
 		if i := slices.IndexFunc(own, func(n networkRequest) bool { return n.Name == name }); i >= 0 {
-			return true, own[i].Internal || spec.OnLAN(own[i].Driver)
+			return true, spec.OnLAN(own[i].Driver)
 		}
-		return true, now.networks[name].GetInternal() || spec.OnLAN(now.networks[name].GetDriver())
+		return true, spec.OnLAN(now.networks[name].GetDriver())
 	})
 	return warnings
 }

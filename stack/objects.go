@@ -81,9 +81,11 @@ type Service struct {
 
 	chosen   []chosenAddress
 	macs     []chosenAddress
-	platform string               // as the file names it
-	tie      string               // see File.tie
-	former   *shoalv1.ServiceSpec // in a rollback: the spec to restore; Spec has only the name then
+	platform string // as the file names it
+
+	namesPause bool                 // the file says whether its schedule is paused
+	tie        string               // see File.tie
+	former     *shoalv1.ServiceSpec // in a rollback: the spec to restore; Spec has only the name then
 }
 
 // located adds to an error which service it is about, and where that is.

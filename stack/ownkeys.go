@@ -107,7 +107,7 @@ func adviceForName(k reader.Key, name string) (advice string, sure bool) {
 	case slices.Contains([]string{"allow", "allowed", "allowedto", "denyfrom", "denyto"}, rest) && (prefixed || inService):
 		return fmt.Sprintf("list the peers in %s or %s, %s", allowFromKey, allowToKey, besideImage), true
 	case strings.HasPrefix(rest, scheduleKey) && inService:
-		return fmt.Sprintf("Shoal reads %s under %s", scheduleKey, shoalPath), false
+		return fmt.Sprintf("Shoal reads %s under %s", scheduleKey, shoalPath), true
 	case rest == policyOption && (prefixed || k.In("networks.*")):
 		return "write 'driver_opts: {policy: deny}' in the network", true
 	case prefixed:

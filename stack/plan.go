@@ -235,15 +235,13 @@ func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 		}
 	}
 	errs = append(errs, p.others(ctx, now), p.dependencies(), p.checkVolumes(ctx, now), p.checkRunningValues(now),
-		p.checkGuests(ctx, now))
+		p.checkGuests(ctx, now), p.checkWriters(now), p.checkExternalVolumes(ctx, now))
 	if joined(errs...) == nil { // each service has its routes
 		errs = append(errs, p.checkGuards(now))
 	}
 	if err := joined(errs...); err != nil {
 		return p, err
 	}
-	p.warnOfData(now)
-	p.warnOfExternalVolumes(ctx)
 	p.handOver(now)
 	p.arrange()
 	return p, p.check(ctx, now)
@@ -495,7 +493,6 @@ func (p *Plan) plan(ctx context.Context, file *Service, now cluster) error {
 		v.want.KeepEncryptedFirst(&was, now.network)
 		v.fields = slices.Concat(now.differences(was, v.want), file.canaryChanges(v.is), v.readingChanges())
 		v.updated = len(v.fields) > 0
-		p.Warnings = append(p.Warnings, resumeWarnings(v.name, &was, &v.want)...)
 		if err := p.retry(ctx, v); err != nil {
 			return err
 		}
@@ -553,7 +550,8 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 	is := v.deployed(now.services[v.Spec.Name])
 	if v.former != nil {
 		out, err = now.formerSpec(v, is)
-		return out, nil, err
+		warnings = v.keepPause(is, &out)
+		return out, warnings, err
 	}
 	warnings = fitLANs(&v.Spec, now, p.objects.Networks)
 	posted, fitted, err := now.identified(v.Spec)
@@ -606,7 +604,11 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 		return out, nil, v.located(err)
 	}
 	warnings = append(warnings, more...)
+	if err := checkRulesStay(is, &out); err != nil {
+		return out, nil, v.located(err)
+	}
 	keepScope(is, &out, now)
+	warnings = append(warnings, v.keepPause(is, &out)...)
 	if auth != "" {
 		out.Task.RegistryAuth = auth
 	}

@@ -173,7 +173,7 @@ func TestReading(t *testing.T) {
 			func(r result) any { return r.web.Networks[0].Network }, "default",
 			"shop.yml:2: service web: network default stands"},
 		"port on an internal network": {files{"shop.yml": web("ports: [80]") + "networks: {default: {internal: true}}"},
-			func(r result) any { return r.web.Networks[1].Network }, "default", "it also joins network default"},
+			func(r result) any { return len(r.web.Networks) }, "1", ""},
 		"enable_ipv6": {files{"shop.yml": web("") + "networks: {default: {enable_ipv6: true}}"}, serviceNames, "[shop_web]", ""},
 		"on-missing-volume": {files{"shop.yml": web("deploy: {x-shoal: {on-missing-volume: empty}}") + "  db: {image: a}"},
 			func(r result) any { return r.web.OnMissingVolume + "," + r.specs["db"].OnMissingVolume }, "empty,", ""},

@@ -50,24 +50,7 @@ func NewRollback(ctx context.Context, c *public.Client, stack string) (*Plan, ti
 		return nil, time.Time{}, whyNoRollback(ctx, plain, stack, err)
 	}
 	p, err := newPlan(ctx, plain, formerObjects(f), Settings{})
-	if err == nil {
-		p.warnOfJobs()
-	}
 	return p, time.UnixMilli(f.GetUntilMs()), err
-}
-
-// warnOfJobs names the jobs that a rollback runs. An old migration may not expect today's data.
-func (p *Plan) warnOfJobs() {
-	for _, v := range p.order {
-		if v.want.Job() && !v.want.Scheduled() && v.getsOtherTask() {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("job %s runs again, in its former version and on today's data", v.name))
-		}
-	}
-}
-
-func (v *servicePlan) getsOtherTask() bool {
-	was, _ := api.ToServiceSpec(v.is.GetSpec()) // the plan has converted it before
-	return v.is == nil || len(cluster{}.differences(spec.ServiceSpec{Task: was.Task}, spec.ServiceSpec{Task: v.want.Task})) > 0
 }
 
 // whyNoRollback returns the error for a record that the managers don't give, or one that says more.

@@ -7,7 +7,9 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/base/ownnames"
 	"github.com/shoalnet/shoal/internal/feature/jobs"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -53,12 +55,19 @@ func setSchedule(in ownSource, out *spec.ServiceSpec) error {
 	return nil
 }
 
-// resumeWarnings returns a warning if a deploy ends the pause of a job's schedule.
-func resumeWarnings(name string, was, want *spec.ServiceSpec) []string {
-	if !was.Paused() || want.Paused() {
+// namesPause reports whether a service of the files says if its schedule is paused.
+func namesPause(d types.DeployConfig) bool {
+	const key = scheduleKey + "-paused"
+	return mapping(d.Extensions[shoalKey])[key] != nil || d.Labels[ownnames.ScheduleLabel+"-paused"] != ""
+}
+
+// keepPause leaves a job's schedule paused, unless the files say otherwise.
+func (v Service) keepPause(is *shoalv1.Service, want *spec.ServiceSpec) (warnings []string) {
+	if v.namesPause || !is.GetSpec().GetSchedulePaused() || !want.Scheduled() {
 		return nil
 	}
-	return []string{fmt.Sprintf("this deploy resumes the paused job %s: to keep it paused, write 'schedule-paused: true' under %s", name, shoalPath)}
+	want.SchedulePaused = true
+	return []string{fmt.Sprintf("job %s stays paused: to resume it, write 'schedule-paused: false' under %s", want.Name, shoalPath)}
 }
 
 // cronjobLabel begins the labels of swarm-cronjob.

@@ -77,6 +77,7 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 		},
 		func() (err error) { own.settings, err = f.containerSettings(s); return err },
 		func() error { return f.refs(stack, s, c) },
+		func() error { return checkObeyed(out.Spec) },
 		func() error { return own.set(&spec.ServiceSpec{}) },
 		func() (err error) { out.Canary, err = own.canary(); return err },
 	} {
@@ -94,7 +95,7 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 	}
 	out.Own = func(to *spec.ServiceSpec) { _ = own.set(to) } // the last step has found no error
 	out.chosen, out.macs = f.chosenAddresses(stack, s), f.chosenMACs(stack, s)
-	out.platform = s.Platform
+	out.platform, out.namesPause = s.Platform, namesPause(d)
 	out.Place, out.tie = f.sources.Place("services", s.Name), f.tie(s)
 	return out, nil
 }
@@ -279,9 +280,9 @@ func (f *File) attachments(stack string, s types.ServiceConfig) (out []swarm.Net
 	}
 	slices.SortFunc(out, func(a, b swarm.NetworkAttachmentConfig) int { return cmp.Compare(a.Target, b.Target) })
 	f.byPriority(stack, s, out)
-	return docker.FitAttachments(out, len(s.Ports) > 0, func(name string) (exists, internal bool) {
+	return docker.FitAttachments(out, len(s.Ports) > 0, func(name string) (exists, onLAN bool) {
 		n, exists := made[name]
-		return exists, n.Internal || spec.OnLAN(n.Driver)
+		return exists, spec.OnLAN(n.Driver)
 	})
 }
 

@@ -25,8 +25,9 @@ func (v *servicePlan) mounts() []spec.Mount {
 	return api.ToContainer(v.file.deployed(v.is).GetSpec().GetTask().GetContainer()).Mounts
 }
 
-// warnOfData warns of services that get other data at a path, or that get data which a leftover service writes to.
-func (p *Plan) warnOfData(now cluster) {
+// checkWriters fails if a service gets data which a leftover service writes to. It warns if one gets other data at a path.
+func (p *Plan) checkWriters(now cluster) error {
+	var errs []error
 	writers := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(now.services)) {
 		s, v := now.services[name], p.services[name]
@@ -41,18 +42,18 @@ func (p *Plan) warnOfData(now cluster) {
 		if v.file == nil || !v.updated || p.settings.Import {
 			continue
 		}
-		warnings := docker.ReplacedMounts(v.mounts(), v.want.Task.Mounts)
-		had := writtenBy(v.is.GetSpec())
-		for _, what := range writtenBy(api.ServiceSpec(v.want)) {
-			if others := writers[what]; len(others) > 0 && !slices.Contains(had, what) {
-				warnings = append(warnings, fmt.Sprintf("service %s is no longer in the files, and also writes to %s: "+
-					"two writers can destroy the data: deploy with --prune, or remove that service", spec.Few(others), what))
-			}
-		}
-		for _, w := range warnings {
+		for _, w := range docker.ReplacedMounts(v.mounts(), v.want.Task.Mounts) {
 			p.Warnings = append(p.Warnings, v.file.located(errors.New(w)).Error())
 		}
+		had := writtenBy(v.is.GetSpec())
+		for _, what := range writtenBy(api.ServiceSpec(v.want)) {
+			if others := writers[what]; len(others) > 0 && !slices.Contains(had, what) && !v.want.SharesFiles {
+				errs = append(errs, v.file.located(fmt.Errorf("service %s isn't in the files, and also writes to %s: two writers can "+
+					"destroy the data: deploy with --prune; if both may write, set deploy.x-shoal.single-writer: false", spec.Few(others), what)))
+			}
+		}
 	}
+	return joined(errs...)
 }
 
 // volumeListTimeout bounds the wait for one node's list of volumes.
@@ -64,6 +65,14 @@ type volumeCheck struct {
 	nodes  map[string]*shoalv1.NodeInfo // by ID
 	copies []*shoalv1.VolumeCopy
 	lists  map[string][]*shoalv1.Volume // by the IDs of the nodes that were asked
+}
+
+func (p *Plan) newVolumeCheck(ctx context.Context, now cluster) (*volumeCheck, error) {
+	listed, err := p.c.Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
+	return &volumeCheck{
+		Plan: p, copies: listed.GetCopies(), lists: map[string][]*shoalv1.Volume{},
+		nodes: byName(slices.Collect(maps.Values(now.nodes)), (*shoalv1.NodeInfo).GetId),
+	}, err
 }
 
 // checkVolumes fails if a service asks for a driver or options that its existing volume doesn't have. A node keeps
@@ -83,12 +92,10 @@ func (p *Plan) checkVolumes(ctx context.Context, now cluster) error {
 				continue
 			}
 			if c == nil {
-				listed, err := p.c.Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
-				if err != nil {
+				var err error
+				if c, err = p.newVolumeCheck(ctx, now); err != nil {
 					return err
 				}
-				c = &volumeCheck{Plan: p, copies: listed.Copies, lists: map[string][]*shoalv1.Volume{},
-					nodes: byName(slices.Collect(maps.Values(now.nodes)), (*shoalv1.NodeInfo).GetId)}
 			}
 			errs = append(errs, c.check(ctx, v, m, old, changed))
 		}

@@ -94,6 +94,7 @@ func TestUpdateStopsNoReachableReplicaForAnUnreachableOne(t *testing.T) {
 
 func TestReplicaIsRecalledFromANodeThatTurnsOutCutOff(t *testing.T) {
 	c, web, n := cutCluster(t, spec.StartFirst)
+	c.avail(n[0], spec.AvailabilityPause)
 	c.avail(n[2], spec.AvailabilityPause)
 	c.change(web, env("2"))
 	for len(c.s.Tasks(TaskFilter{Node: n[1].id})) == 0 {
@@ -101,6 +102,7 @@ func TestReplicaIsRecalledFromANodeThatTurnsOutCutOff(t *testing.T) {
 			t.Fatalf("b got no replica:\n%s", c.dump())
 		}
 	}
+	c.avail(n[0], spec.AvailabilityActive)
 	c.cut(n[1], false)
 	c.settleReachable(web)
 	c.wantSpread(web, map[string]int{"a": 1})

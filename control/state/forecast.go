@@ -4,14 +4,12 @@ import (
 	"fmt"
 	"slices"
 
-	routeoptions "github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Forecast is how a service was before a change. It tells the user which guards the change takes away, and what it does
+// Forecast is how a service was before a change. It tells the user which data the change leaves behind, and what it does
 // while replicas are down. The zero value has no warnings.
 type Forecast struct {
-	routes   []spec.Route
 	replicas int
 	members  bool
 	kept     []spec.Storage
@@ -27,10 +25,10 @@ func (q Data) Forecast(ref string) Forecast {
 		return Forecast{}
 	}
 	if whole.Spec.Job() || q.p.s.level < LevelData {
-		return Forecast{routes: whole.Spec.Routes}
+		return Forecast{}
 	}
 	v := whole.oldVersion()
-	f := Forecast{routes: whole.Spec.Routes, replicas: v.Spec.Replicas, members: v.hasMembers(), names: map[int]string{}}
+	f := Forecast{replicas: v.Spec.Replicas, members: v.hasMembers(), names: map[int]string{}}
 	for _, t := range v.tasks {
 		if len(f.kept) == 0 {
 			f.kept = v.inheritance(t.Slot)
@@ -52,7 +50,7 @@ func (q Data) Forecast(ref string) Forecast {
 
 // Warnings returns what the user should know of the change that has led to v.
 func (f Forecast) Warnings(v *spec.Service) []string {
-	return slices.Concat(routeoptions.Opened(f.routes, v.Spec.Routes), f.outages(v), keptWarnings(f.kept, v))
+	return slices.Concat(f.outages(v), keptWarnings(f.kept, v))
 }
 
 func (f Forecast) outages(v *spec.Service) (out []string) {

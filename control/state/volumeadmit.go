@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -17,7 +18,70 @@ const ownCopies = "set --on-missing-volume empty (deploy.x-shoal.on-missing-volu
 
 // admit checks a service's next spec. was is nil for a new service.
 func (vs *volumes) admit(was, next *service) error {
-	if next.storage == nil || next.Spec.Replicas == 0 || !next.waitsForData() {
+	if next.storage == nil {
+		return nil
+	}
+	err := cmp.Or(admitScale(was, next), vs.admitTwin(was, next))
+	if next.waitsForData() {
+		err = cmp.Or(err, vs.admitOtherVolumes(was, next), vs.admitPlaces(was, next))
+	}
+	if err != nil {
+		return failf(ErrInvalid, "service %s: %w", next.Spec.Name, err)
+	}
+	return nil
+}
+
+// admitOtherVolumes checks that no path with a replica's data gets a volume that doesn't exist yet.
+func (vs *volumes) admitOtherVolumes(was, next *service) error {
+	if was == nil || next.Spec.Job() {
+		return nil
+	}
+	for _, m := range next.Spec.Task.Mounts {
+		u, ok := next.DataUse(m, 1)
+		plain := m.Type == spec.MountVolume && m.StorageKind() == "" && len(m.DriverOpts) == 0
+		if !ok || !plain {
+			continue
+		}
+		had := was.volumeAt(m.Path())
+		if c := vs.dataBy(was, had); c != nil && had != u.Name && vs.byName[u.Name] == nil {
+			return fmt.Errorf("what it has written to %s is in volume %s, and no node has volume %s, so it would start empty: change "+
+				"the name back; or copy the data with 'shoal volume export' and 'shoal volume import'; or create an empty volume with %s",
+				m.Path(), had, u.Name, advice.CreateSuccessor.For(vs.copyNode(c), u.Name))
+		}
+	}
+	return nil
+}
+
+// volumeAt returns the name of the volume that the first replica writes to at a path, or "".
+func (v *service) volumeAt(path string) string {
+	for _, k := range v.inheritance(1) {
+		if k.Path == path {
+			return k.Volume
+		}
+	}
+	for _, m := range v.Spec.Task.Mounts {
+		if u, _ := v.DataUse(m, 1); m.At(path) && m.Type == spec.MountVolume && u.Writes {
+			return u.Name
+		}
+	}
+	return ""
+}
+
+// dataBy returns the copy of a volume in which a service's first replica has files, or nil.
+func (vs *volumes) dataBy(v *service, volume string) *volumeCopy {
+	vol := vs.byName[volume]
+	if vol == nil {
+		return nil
+	}
+	if c := vol.copies[vol.home(v.Spec.Name, 1, true)]; c != nil && c.hasData() && !c.Lost {
+		return c
+	}
+	return nil
+}
+
+// admitPlaces checks that the replicas can run where their data is.
+func (vs *volumes) admitPlaces(was, next *service) error {
+	if next.Spec.Replicas == 0 {
 		return nil
 	}
 	err := vs.admitNewUses(was, next)
@@ -26,10 +90,7 @@ func (vs *volumes) admit(was, next *service) error {
 			err = cmp.Or(err, admitOneNode(next, u.Name), vs.admitSharing(was, next, u.Name))
 		}
 	}
-	if err != nil {
-		return failf(ErrInvalid, "service %s: %w", next.Spec.Name, err)
-	}
-	return nil
+	return err
 }
 
 // isLocal reports whether a volume or directory is known to be another one on each node.
@@ -73,9 +134,8 @@ func (vs *volumes) admitSharing(was, next *service, name string) error {
 	if was.storage.Several || next.allowsWriters() || len(vol.homes[was.Spec.Name]) == 0 {
 		return nil
 	}
-	return fmt.Errorf("one replica has written to %s, and %d would write to the same files, which destroys a database: "+
-		"if the program can share its files, set --single-writer=false (deploy.x-shoal.single-writer: false); "+
-		"if each node may have its own files, %s", spec.DataName(name), next.Spec.Replicas, ownCopies)
+	return fmt.Errorf("one replica has written to %s, and %d would write to the same files, which destroys a database: %s; "+
+		"if each node may have its own files, %s", spec.DataName(name), next.Spec.Replicas, sharedFiles, ownCopies)
 }
 
 // admitNewUses checks that the replicas can run on a node with the data that they get. A service that has had the data

@@ -34,8 +34,9 @@ func (vs *volumes) dataOf(v *service, slot int, u spec.VolumeUse) data {
 	case u.Own:
 		d = vs.firstData(v, slot, vol, d)
 	}
-	if spec.IsDirectory(u.Name) && !v.Spec.Job() && len(d.copies) > 0 {
-		// A service whose placement rules out that node means the directory of another one.
+	writer := u.Writes && !v.Spec.Job()
+	if writer && spec.IsDirectory(u.Name) && len(d.copies) > 0 {
+		// A writer whose placement rules out that node means the directory of another one.
 		d.binds = d.binds && vs.env.hostsAll(v, d.copies[0].Node)
 	}
 	return d

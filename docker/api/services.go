@@ -110,10 +110,14 @@ func posted(r *http.Request) (swarm.ServiceSpec, error) {
 }
 
 // named puts the networks' IDs in the place of their names, as dockerd does, so that what is
-// posted can be compared with what is there. It returns the warnings of [docker.FitAttachments].
+// posted can be compared with what is there. It returns the warnings of [docker.FitAttachments], and the
+// refusal of [docker.CheckService].
 func (s *Server) named(ctx context.Context, in *swarm.ServiceSpec) (warnings []string, err error) {
 	for i, a := range in.TaskTemplate.Networks {
 		in.TaskTemplate.Networks[i].Target = containers.NetworkRef(a.Target)
+	}
+	if r := docker.CheckService(*in); r != nil {
+		return nil, badSpec(r)
 	}
 	found := map[string]*shoalv1.Network{}
 	publishes := in.EndpointSpec != nil && len(in.EndpointSpec.Ports) > 0
@@ -122,7 +126,7 @@ func (s *Server) named(ctx context.Context, in *swarm.ServiceSpec) (warnings []s
 		if len(nets) == 1 {
 			found[ref] = nets[0]
 		}
-		return connect.CodeOf(err) != connect.CodeNotFound, found[ref].GetInternal() || spec.OnLAN(found[ref].GetDriver()) // other errors are met again below
+		return connect.CodeOf(err) != connect.CodeNotFound, spec.OnLAN(found[ref].GetDriver()) // other errors are met again below
 	})
 	for i, a := range in.TaskTemplate.Networks {
 		n := found[a.Target]

@@ -45,6 +45,7 @@ func (s *Services) CreateService(ctx context.Context, req *shoalv1.CreateService
 	s.orderNetworks(&sp, "")
 	id := leader.RequestID(req.Id, rpc.Incoming(ctx))
 	cmd := state.Command{CreateService: &state.CreateService{ID: id, Spec: sp, Created: time.Now().UnixMilli()}}
+	cmd.CreateService.Restore = req.GetRestore() && s.h.Level() >= levels.V1_2
 	res, err := s.h.CreateOnce(ctx, rpc.Incoming(ctx), cmd, s.h.ProposeWhenFree)
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Service(id)
@@ -75,7 +76,7 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 			return nil, err
 		}
 		s.orderNetworks(&sp, req.GetRef())
-		cmd.Spec = &sp
+		cmd.Spec, cmd.Restore = &sp, req.GetRestore() && s.h.Level() >= levels.V1_2
 	}
 	if req.Replicas != nil {
 		n := int(*req.Replicas)

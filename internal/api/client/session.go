@@ -286,7 +286,13 @@ func create[Q, A any](ctx context.Context, c *Client, what, see string, msg *Q,
 // CreateService creates a service. It retries if the agent or the leader restarts, and never
 // creates the service twice.
 func (c *Client) CreateService(ctx context.Context, s *shoalv1.ServiceSpec) (*shoalv1.Service, error) {
-	req := &shoalv1.CreateServiceRequest{Spec: s, Id: spec.NewID()}
+	return c.CreateServiceBy(ctx, &shoalv1.CreateServiceRequest{Spec: s})
+}
+
+// CreateServiceBy is CreateService for a whole request.
+func (c *Client) CreateServiceBy(ctx context.Context, req *shoalv1.CreateServiceRequest) (*shoalv1.Service, error) {
+	req.Id = spec.NewID()
+	s := req.GetSpec()
 	look := func(ctx context.Context) error {
 		_, err := c.Services(ctx, req.Id)
 		return err

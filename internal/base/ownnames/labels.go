@@ -55,8 +55,8 @@ func Label(name string, on Holder) (warning string, err error) {
 	case slices.Contains(scheduleOptions, strings.TrimPrefix(name, prefix)) && on == DockerService:
 		return "", nil
 	case strings.HasPrefix(name, ScheduleLabel):
-		return fmt.Sprintf("label %.80s has no effect: a job's own label %s sets its schedule through Docker's API, and a stack file has "+
-			"deploy.x-shoal.schedule", name, ScheduleLabel), nil
+		return wrong("use the flag --schedule of 'shoal svc', deploy.x-shoal.schedule in a stack file, or a job's own label %s "+
+			"at Docker's socket", ScheduleLabel)
 	case Near(rest, "routes") || strings.HasPrefix(rest, "routes") || strings.HasPrefix(rest, "route."):
 		if on == Service {
 			return wrong("use --route, or --route-add in an update")

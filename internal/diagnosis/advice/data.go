@@ -16,6 +16,7 @@ var (
 // For a volume with several copies.
 var (
 	CreateOwnCopy    = define("create-own-copy", "volume create --node %s %s")
+	CreateSuccessor  = define("create-successor", "volume create --node %s %s")
 	RemoveUnusedCopy = define("remove-unused-copy", "volume rm --node %s %s")
 	RemoveLeftCopy   = define("remove-left-copy", "volume rm --node %s %s")
 	RemoveNewCopy    = define("remove-new-copy", "volume rm --force --node %s %s")
